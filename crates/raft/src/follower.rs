@@ -172,14 +172,15 @@ impl Node {
         }
     }
 
-    /// Sends the leader one request for all reads that have arrived since the last one.
+    /// Sends the leader one request for all reads that have arrived since the last one, or asks again if
+    /// that one has had no answer for an election timeout.
     pub(crate) fn forward_reads(&mut self) {
         let id = self.next_read_id();
         let now = self.now;
         let commit = self.commit_index;
         if let Role::Follower(follower) = &mut self.role
             && let Some(leader) = follower.leader
-            && follower.reads.start_request(id.counter, now, commit)
+            && follower.reads.start_request(id.counter, now, commit, self.config.election_max_ticks)
         {
             self.send(leader, Message::ReadIndex { id });
         }

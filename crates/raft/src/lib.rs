@@ -150,6 +150,6 @@ pub use message::{Append, DiskSpace, Envelope, Message, Report, StateHash};
 pub use node::{Node, PeerStatus, Recovered, Status};
 pub use output::{EntriesRead, Fetch, NeedEntries, Output, ReadDone, Refusal, Snapshot};
 pub use progress::BOOT_PROBES_MAX;
-pub use reads::{PENDING_READS_MAX, PENDING_READS_TOTAL_MAX};
+pub use reads::{PENDING_READS_MAX, PENDING_READS_TOTAL_MAX, READ_TIMEOUTS_MAX};
 pub use role::RoleName;
 pub use terms::Terms;

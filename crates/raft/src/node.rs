@@ -11,7 +11,7 @@ use crate::{
     message::Append,
     planted::{Bug, is_planted},
     progress::{Mode, Progress},
-    reads::Reader,
+    reads::{READ_TIMEOUTS_MAX, Reader},
     rng::Rng,
     role::{Follower, Role, Transfer},
     slow_disk::PendingSync,
@@ -185,8 +185,8 @@ impl Node {
         match &mut self.role {
             Role::Leader(_) => self.tick_leader(),
             Role::Follower(follower) => {
-                let overdue =
-                    follower.reads.take_overdue(self.now.saturating_sub(self.config.election_max_ticks));
+                let patience = READ_TIMEOUTS_MAX * self.config.election_max_ticks;
+                let overdue = follower.reads.take_overdue(self.now.saturating_sub(patience));
                 self.refuse_reads(overdue);
                 self.pre_vote_if_timed_out();
             }

@@ -27,6 +27,9 @@ pub const PENDING_READS_MAX: usize = 1_024;
 /// How many read requests of all other members together may wait for a round.
 pub const PENDING_READS_TOTAL_MAX: usize = 8_192;
 
+/// For how many election timeouts a follower's read waits for its leader's answer, before it is refused.
+pub const READ_TIMEOUTS_MAX: u64 = 15;
+
 /// The origin of a read that waits for its read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
@@ -123,6 +126,10 @@ impl ReadRounds {
 }
 
 /// A follower's reads: those that wait for the next request to the leader, and the requests in progress.
+///
+/// A request without an answer may be lost, or wait in the queue of a busy link. So the follower asks again, and
+/// takes whichever answer comes first. An answer also counts for the reads of earlier requests, because they
+/// had arrived before its request was sent.
 #[derive(Clone, Debug, Default)]
 pub struct ForwardedReads {
     /// The tokens of the reads that wait for the next request.
@@ -150,22 +157,31 @@ impl ForwardedReads {
     }
 
     /// Moves all waiting reads into a request under `counter`, which the caller must then send. Returns false
-    /// if no read is waiting.
-    pub fn start_request(&mut self, counter: u64, now: u64, commit: Index) -> bool {
-        if self.waiting.is_empty() {
+    /// if no read is waiting, unless earlier ones have been waiting for `retry_ticks` since the last request.
+    pub fn start_request(&mut self, counter: u64, now: u64, commit: Index, retry_ticks: u64) -> bool {
+        let must_ask_again =
+            self.inflight.last_key_value().is_some_and(|(_, last)| now > last.sent_at + retry_ticks)
+                && self.inflight.values().any(|request| !request.tokens.is_empty());
+        if self.waiting.is_empty() && !must_ask_again {
             return false;
         }
+
         self.inflight
             .insert(counter, ReadRequest { sent_at: now, commit, tokens: std::mem::take(&mut self.waiting) });
         true
     }
 
-    /// Removes and returns the request with this counter; `None` if it was already answered or given up.
+    /// Removes and returns the request with this counter, with the reads of all earlier ones added; `None` if it
+    /// was already answered or given up.
     pub fn finish_request(&mut self, counter: u64) -> Option<ReadRequest> {
-        self.inflight.remove(&counter)
+        let mut request = self.inflight.remove(&counter)?;
+        while let Some(earlier) = self.inflight.first_entry().filter(|first| *first.key() < counter) {
+            request.tokens.append(&mut earlier.remove().tokens);
+        }
+        Some(request)
     }
 
-    /// Takes the reads whose request was sent before `cutoff`: the request or its answer was lost.
+    /// Takes the reads whose first request was sent before `cutoff`.
     pub fn take_overdue(&mut self, cutoff: u64) -> Vec<u64> {
         let mut tokens = Vec::new();
         while self.inflight.first_key_value().is_some_and(|(_, request)| request.sent_at < cutoff) {

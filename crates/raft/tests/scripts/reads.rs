@@ -246,15 +246,42 @@ fn stale_and_foreign_answers_are_dropped() {
     );
 }
 
-#[test]
-fn a_lost_question_ends_in_a_refusal() {
-    let mut member = follower();
-    member.read(1);
+/// Lets a little more than an election timeout pass, in which the leader sends only heartbeats. Returns the
+/// read requests that the follower sends meanwhile.
+fn wait_without_answer(member: &mut Member) -> Vec<raft::ReadId> {
     for _ in 0..7 {
         member.ticks(5);
         member.hear(2, 1, heartbeat(id(1, 2), 1));
     }
+    let request_of = |(_, _, message)| if let Message::ReadIndex { id } = message { Some(id) } else { None };
+    member.take_sent().into_iter().filter_map(request_of).collect()
+}
+
+#[test]
+fn a_slow_answer_counts_and_so_does_that_to_the_repeated_question() {
+    for is_first_lost in [false, true] {
+        let mut member = follower();
+        member.read(1);
+        let first = take_read_request(&mut member);
+        let [second] = wait_without_answer(&mut member)[..] else { panic!("the question is repeated once") };
+        member.read(2);
+
+        let id = if is_first_lost { second } else { first };
+        member.hear(2, 1, Message::ReadIndexReply { id, index: Some(2) });
+        let results: Vec<_> = member.reads.iter().map(|read| (read.token, read.result)).collect();
+        assert_eq!(results, [(1, Ok(2))], "the later read needs a later question");
+    }
+}
+
+#[test]
+fn questions_that_are_never_answered_end_in_a_refusal() {
+    let mut member = follower();
+    member.read(1);
+    for _ in 0..raft::READ_TIMEOUTS_MAX {
+        wait_without_answer(&mut member);
+    }
     assert_eq!(member.reads[0].result, Err(Refusal::NotLeader(Some(NodeId(2)))));
+    assert_eq!(wait_without_answer(&mut member), []);
 }
 
 #[test]
