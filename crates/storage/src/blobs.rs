@@ -16,8 +16,8 @@
 //! - a blob keeps its name until [`Blobs::collect`] finds that it is no longer needed. Writing a blob again
 //!   replaces its file, which repairs a damaged one. Until then the damaged file stays, because most of its
 //!   bytes may be good, and no other node may have the blob;
-//! - a writer syncs every [`SYNC_STEP_BYTES`], so that a long upload neither fills the memory with unwritten
-//!   data nor delays the syncs of the log;
+//! - a writer syncs every [`SYNC_STEP_BYTES`], or sooner beside many others, so that long uploads neither fill
+//!   the memory with unwritten data nor delay the syncs of the log;
 //! - a fault while writing affects only that one blob, or its batch. A full disk is [`Error::NoSpace`] and
 //!   harms nothing else;
 //! - a directory at a blob's path is a damaged copy, like a file with other bytes.
@@ -72,6 +72,8 @@ struct BlobDirectory {
     dir: PathBuf,
     /// The number in the name of the next upload's temporary file.
     next_upload: AtomicU64,
+    /// The number of uploads that have a temporary file.
+    running_uploads: AtomicU64,
     written_bytes: AtomicU64,
     /// The total size of the written blobs that replaced a file of the same length.
     duplicate_bytes: AtomicU64,
@@ -123,6 +125,7 @@ impl Blobs {
         let store = BlobDirectory {
             dir: dir.into(),
             next_upload: AtomicU64::new(0),
+            running_uploads: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),
             has_unsynced_folder: Mutex::default(),

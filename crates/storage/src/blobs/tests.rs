@@ -313,3 +313,22 @@ fn a_batch_that_fails_midway_counts_for_nothing_and_can_be_repeated() {
     blobs.commit(batch()).unwrap();
     assert_eq!(blobs.list().unwrap().len(), 3);
 }
+
+#[test]
+fn uploads_divide_the_unsynced_bytes_among_themselves() {
+    const MIB: usize = 1 << 20;
+    let scratch = Scratch::create();
+    let blobs = Blobs::open(&scratch).unwrap();
+    let mut writer = blobs.create().unwrap();
+    let mut unsynced_after = |bytes| {
+        writer.write(&vec![7; bytes]).unwrap();
+        writer.unsynced_bytes as usize
+    };
+    assert_eq!(unsynced_after(3 * MIB), 3 * MIB);
+
+    let others: Vec<_> = (1..32).map(|_| blobs.create().unwrap()).collect();
+    assert_eq!([unsynced_after(1), unsynced_after(MIB - 2), unsynced_after(1)], [1, MIB - 1, 0]);
+
+    drop(others);
+    assert_eq!([unsynced_after(4 * MIB - 1), unsynced_after(1)], [4 * MIB - 1, 0]);
+}

@@ -18,8 +18,11 @@ use super::{
 };
 use crate::{Error, durable};
 
-/// A long blob is synced in steps of this size while it is written.
+/// A long blob is synced in steps of at most this size while it is written.
 pub const SYNC_STEP_BYTES: u64 = 4 << 20;
+/// The unsynced bytes that the running uploads divide among themselves. Any other sync on the card may have to
+/// wait for all of them.
+const UPLOADS_UNSYNCED_MAX_BYTES: u64 = 32 << 20;
 
 /// A blob being written. If the writer is dropped before it has finished, an upload is deleted. A pull is
 /// kept and can be resumed, unless it has failed.
@@ -32,7 +35,7 @@ pub struct BlobWriter {
     claim: Option<PullClaim>,
     hasher: BlobHasher,
     len: u64,
-    unsynced_bytes: u64,
+    pub(super) unsynced_bytes: u64,
     state: WriterState,
 }
 
@@ -127,6 +130,9 @@ impl BlobWriter {
         temp_path: PathBuf,
         claim: Option<PullClaim>,
     ) -> BlobWriter {
+        if claim.is_none() {
+            store.running_uploads.fetch_add(1, Ordering::Relaxed);
+        }
         BlobWriter {
             store,
             file,
@@ -154,15 +160,17 @@ impl BlobWriter {
         self.state = WriterState::Failed;
 
         while !bytes.is_empty() {
-            let (step, rest) =
-                bytes.split_at(bytes.len().min((SYNC_STEP_BYTES - self.unsynced_bytes) as usize));
+            // The step shrinks when further uploads begin, so it may be exceeded already.
+            let step_bytes = self.sync_step_bytes();
+            let room_bytes = step_bytes.saturating_sub(self.unsynced_bytes);
+            let (step, rest) = bytes.split_at(bytes.len().min(room_bytes as usize));
             self.file.write_all(step).map_err(Error::io("cannot write", &self.temp_path))?;
             self.hasher.update(step);
             self.len += step.len() as u64;
             self.store.written_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
             self.unsynced_bytes += step.len() as u64;
 
-            if self.unsynced_bytes == SYNC_STEP_BYTES {
+            if self.unsynced_bytes >= step_bytes {
                 self.sync()?;
             }
             bytes = rest;
@@ -170,6 +178,15 @@ impl BlobWriter {
 
         self.state = WriterState::Open;
         Ok(())
+    }
+
+    /// Returns after how many bytes this writer syncs. Each upload syncs its own share, and never waits for
+    /// another's. Pulls have no share, because their caller limits them.
+    fn sync_step_bytes(&self) -> u64 {
+        if self.claim.is_some() {
+            return SYNC_STEP_BYTES;
+        }
+        SYNC_STEP_BYTES.min(UPLOADS_UNSYNCED_MAX_BYTES / self.store.running_uploads.load(Ordering::Relaxed))
     }
 
     /// Makes the blob durable, and returns its hash and length. A pull fails if this is not the hash that it
@@ -256,6 +273,10 @@ impl BlobWriter {
 
 impl Drop for BlobWriter {
     fn drop(&mut self) {
+        if self.claim.is_none() {
+            self.store.running_uploads.fetch_sub(1, Ordering::Relaxed);
+        }
+
         let is_resumable = self.claim.is_some() && self.state == WriterState::Open;
         if self.state != WriterState::Finished && !is_resumable {
             // If this fails, the next start removes an upload's file, and a pull's file is hashed again
