@@ -33,7 +33,7 @@ impl Login {
             FtpError::from(error).replying(421, "The cluster is unavailable; try again later")
         };
 
-        let keyring = server.store.keyring_for_upload(&id, &secret).await.map_err(unavailable)?;
+        let keyring = server.store.keyring_for_upload(&id, &secret, *from).await.map_err(unavailable)?;
         let Some(key) = keyring.verify(&id, &secret, *from).await.map_err(unavailable)? else {
             // An unknown user name stays out of the log: it may be the secret, entered in the wrong field.
             let why = match keyring.find(&id).await.map_err(unavailable)? {

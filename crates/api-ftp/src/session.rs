@@ -71,7 +71,7 @@ impl Session {
     /// Returns a store handle with the user's rights, for one command. Fails if the access key has been
     /// revoked or rotated since the login.
     pub async fn admit(&self, user: &User) -> Result<Handle, FtpError> {
-        let keyring = self.server.store.keyring().await?;
+        let keyring = self.server.store.keyring(self.from).await?;
         match keyring.find(&user.key.id).await? {
             Some(key) if key == user.key => Ok(keyring.handle(key)),
             Some(_) => Err(FtpError::new(550, "the access key has a new secret; log in again")),

@@ -3,6 +3,8 @@
 //! S3 clients act on the code and the status: they retry after 500 and 503, and give up after most others.
 //! The messages name no nodes, files or addresses.
 
+use std::borrow::Cow;
+
 use hyper::StatusCode;
 use proto::v1::{self as wire, Reason};
 use s3s::{S3Error, S3ErrorCode, s3_error};
@@ -46,7 +48,7 @@ pub fn to_s3(error: Error) -> S3Error {
 fn node_error(error: &node::Error) -> S3Error {
     match (error.outcome(), error.reason()) {
         (wire::Outcome::Unknown, _) => outcome_unknown(),
-        _ if error.is_space_reserved() => no_space(node::error::SPACE_RESERVED),
+        _ if error.is_space_reserved() => no_space(error.message().to_owned()),
         (_, Reason::NoRoom) => no_space(
             "this board's disk, the cluster's disks or the bucket have no space for this; see `rusty-kv status` and the bucket's --max",
         ),
@@ -65,7 +67,7 @@ fn node_error(error: &node::Error) -> S3Error {
 /// Builds the 507 error for a full disk or bucket, for which S3 has no code.
 ///
 /// Most clients do not retry after a 507, and the others only a few times; after a 503 they would go on.
-fn no_space(message: &'static str) -> S3Error {
+fn no_space(message: impl Into<Cow<'static, str>>) -> S3Error {
     with_status(StatusCode::INSUFFICIENT_STORAGE, "InsufficientStorage", message)
 }
 
@@ -84,7 +86,7 @@ fn outcome_unknown() -> S3Error {
 }
 
 /// Builds an error with an explicit status. `s3s` need not know the code.
-pub fn with_status(status: StatusCode, code: &'static str, message: &'static str) -> S3Error {
+pub fn with_status(status: StatusCode, code: &'static str, message: impl Into<Cow<'static, str>>) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message);
     error.set_status_code(status);
     error

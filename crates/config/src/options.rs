@@ -485,10 +485,11 @@ pub static MAX_REQUESTS_QUEUED: Key = Key {
 pub static MAX_UPLOADS: Key = Key {
     path: "limits.max_uploads",
     kind: Kind::Integer { min: 1, max: 1_024, of: "uploads" },
-    default: Default::Fixed("8"),
+    default: Default::Fixed("64"),
     packaged: None,
     flag: None,
-    doc: "Maximum number of concurrent uploads of large values. Further ones are rejected as \"overloaded\".",
+    doc: "Maximum number of concurrent uploads of large values, each of which takes up to 1 MiB of memory. \
+          Further ones wait, or are rejected as \"overloaded\".",
 };
 
 pub static MAX_STREAMS_PER_CONNECTION: Key = Key {

@@ -8,9 +8,12 @@ use proto::{
 use tonic::Code;
 
 /// The message of [`space_reserved`].
-pub const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
+const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
      cameras can go on; delete files of other buckets, use larger disks, or lower `--max` of such a bucket if \
      `rusty-kv bucket list` shows that it is large";
+/// The message of [`space_announced`].
+const SPACE_ANNOUNCED: &str = "this file does not fit on the disks beside the uploads that are running; nothing was \
+     deleted for it. Free some space, or try again when they have ended";
 
 /// The failure of a request. The free functions of this module construct it.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -93,9 +96,10 @@ impl Error {
         &self.detail.message
     }
 
-    /// Whether this is [`space_reserved`], which is no fault of a board. It may come from a peer.
+    /// Whether this is [`space_reserved`] or [`space_announced`], which are no fault of a board, and name none.
+    /// It may come from a peer.
     pub fn is_space_reserved(&self) -> bool {
-        self.message() == SPACE_RESERVED
+        [SPACE_RESERVED, SPACE_ANNOUNCED].contains(&self.message())
     }
 
     /// The error as it is sent to gRPC clients and peers.
@@ -229,6 +233,11 @@ pub fn exceeds_bucket(max_bytes: u64, refuses: bool) -> Error {
 /// A write would take the working space of the buckets that delete their oldest values.
 pub fn space_reserved() -> Error {
     not_executed(Reason::NoRoom, SPACE_RESERVED)
+}
+
+/// An upload would take the space that running uploads have announced.
+pub fn space_announced() -> Error {
+    not_executed(Reason::NoRoom, SPACE_ANNOUNCED)
 }
 
 /// Reading the local state failed.

@@ -4,6 +4,7 @@
 //! to the task or the service that uses it.
 
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     sync::{Arc, OnceLock},
     time::Instant,
@@ -30,6 +31,7 @@ use crate::{
         feature_level::FeatureLevel,
         last_backup::LastBackup,
         last_used::PendingUses,
+        leader_contact::{LastAppend, LeaderContact},
         relay::Relay,
         removal::Removal,
         settings::{LiveSettings, ftp_listener},
@@ -84,6 +86,7 @@ pub struct Node {
     pub(crate) features: FeatureLevel,
     /// The sessions and the connection to the leader that relayed writes reuse.
     pub(crate) relay: Relay,
+    pub(crate) last_append: LastAppend,
     /// The expiry clock.
     pub(crate) timekeeper: Timekeeper,
     /// The known damage of this node's database.
@@ -147,6 +150,7 @@ impl Node {
             removal: Removal::default(),
             features: FeatureLevel::default(),
             relay: Relay::default(),
+            last_append: LastAppend::default(),
             timekeeper: Timekeeper::default(),
             damage: Arc::default(),
             hardware: Arc::default(),
@@ -293,6 +297,30 @@ impl Node {
     /// Whether this node leads or knows a leader.
     pub fn has_leader(&self) -> bool {
         self.member().is_some_and(|member| member.engine.status().leader.is_some())
+    }
+
+    /// Returns the last sign of a leader; `None` if there has been none. A leader counts as heard by itself for
+    /// as long as it hears a quorum.
+    pub fn leader_contact(&self) -> Option<LeaderContact> {
+        let status = self.member()?.engine.status();
+        if status.leader != Some(self.id) {
+            return self.last_append.get();
+        }
+
+        let now = tokio::time::Instant::now();
+        let heard_at =
+            |id| if id == self.id { Some(now) } else { now.checked_sub(self.book.since_contact(id)?) };
+        let contacts: BTreeMap<_, _> =
+            status.membership.members().filter_map(|id| Some((id, heard_at(id)?))).collect();
+        let is_quorum_heard_since =
+            |since: &_| status.membership.has_quorum(|id| contacts.get(&id) >= Some(since));
+        let at = contacts.values().copied().filter(is_quorum_heard_since).max()?;
+        Some(LeaderContact { leader: self.id, term: status.term, at, commit: status.commit })
+    }
+
+    /// Whether the last attempt to open a connection to this leader has failed, or is overdue.
+    pub fn has_failed_to_connect(&self, leader: NodeId) -> bool {
+        self.relay.connect_failed_ms_ago(leader).is_some()
     }
 
     /// A problem that only an operator can solve, described for the operator; empty if there is none.

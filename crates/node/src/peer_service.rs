@@ -247,7 +247,8 @@ impl raft_server::Raft for RaftService {
 
         let open = || BlobWriter::open(&self.node.blobs, &self.node.fatal);
         let mut writer = None;
-        let push = self.node.blobs.downlink.begin_push(Instant::now());
+        let began_at = Instant::now();
+        let push = self.node.blobs.downlink.begin_push(began_at);
         loop {
             // This is checked for each chunk, because a long transfer could fill the disk.
             if !self.node.disk.accepts_data().await {
@@ -272,6 +273,7 @@ impl raft_server::Raft for RaftService {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
                         }
+                        self.node.disk.allowance.record_arrival(hash, began_at.into(), Instant::now().into());
                         let writer = writer.unwrap_or_else(open);
                         let promise = promise();
                         let stored = writer.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;

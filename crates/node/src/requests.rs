@@ -28,6 +28,8 @@ use crate::{
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A read waits this long for a leader to confirm it: longer than an election.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest wait of a [`patient_read_barrier`]: as long as that of the write behind it.
+pub const PATIENT_READ_TIMEOUT: Duration = RETRY_TIMEOUT;
 pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// How long to retry a write if its caller has set no deadline.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -163,21 +165,45 @@ pub fn unconfirmed_read() -> Error {
 /// retried for up to `READ_TIMEOUT`.
 pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
     let deadline = Instant::now() + READ_TIMEOUT;
+    read_barrier_until(node, || deadline).await
+}
+
+/// Like [`read_barrier`], for a client that may not try again, such as a camera. On a busy link it waits up to
+/// `PATIENT_READ_TIMEOUT`, but it ends once it has waited for `READ_TIMEOUT` without a sign of a leader.
+pub async fn patient_read_barrier(node: &Arc<Node>) -> Result<(), Error> {
+    let started_at = Instant::now();
+    let mut heard_at = started_at;
+    read_barrier_until(node, || {
+        heard_at = node.leader_contact().map_or(heard_at, |contact| contact.at.max(heard_at));
+        (heard_at + READ_TIMEOUT).min(started_at + PATIENT_READ_TIMEOUT)
+    })
+    .await
+}
+
+/// Waits for a read barrier until `deadline`, which may be postponed meanwhile.
+async fn read_barrier_until(node: &Arc<Node>, mut deadline: impl FnMut() -> Instant) -> Result<(), Error> {
     let engine = &member(node)?.engine;
 
     loop {
-        let answer = engine
+        let mut answer = engine
             .request(|reply| Request::Read { reply })
             .map_err(|_| refused(node, Failure::Overloaded))?;
-        match timeout_at(deadline, answer).await {
-            Ok(Ok(Reply::ReadNow)) => return Ok(()),
-            Ok(Ok(Reply::NotExecuted(failure))) if Instant::now() >= deadline => {
+        let answer = loop {
+            match timeout_at(deadline(), &mut answer).await {
+                Ok(answer) => break answer,
+                Err(_) if Instant::now() >= deadline() => return Err(unconfirmed_read()),
+                Err(_) => {}
+            }
+        };
+
+        match answer {
+            Ok(Reply::ReadNow) => return Ok(()),
+            Ok(Reply::NotExecuted(failure)) if Instant::now() >= deadline() => {
                 return Err(refused(node, failure));
             }
-            Ok(Ok(Reply::NotExecuted(_))) => sleep(READ_RETRY_PAUSE).await,
-            Ok(Ok(_)) => unreachable!("a read is not answered as anything else"),
-            Ok(Err(_)) => return Err(stopping()),
-            Err(_) => return Err(unconfirmed_read()),
+            Ok(Reply::NotExecuted(_)) => sleep(READ_RETRY_PAUSE).await,
+            Ok(_) => unreachable!("a read is not answered as anything else"),
+            Err(_) => return Err(stopping()),
         }
     }
 }

@@ -51,11 +51,12 @@ pub fn start(prepared: PreparedNode, listeners: Vec<TcpListener>) -> io::Result<
     ));
 
     let store = store::Store::new(node.clone());
-    running.serve(api_http::serve(store.for_listener(), monitor));
+    running.serve(api_http::serve(store.clone(), monitor));
 
-    // These two talk to the address service. The reports end before the protocols stop, so that the shared
+    // These three talk to the address service. The reports end before the protocols stop, so that the shared
     // address moves away while this node still serves.
     running.serve(crate::failover::assignment::serve(node.clone()));
+    running.serve(crate::failover::members::serve(node.clone()));
     running.serve_until_leaving(crate::failover::report::serve(node));
 
     running.serve(api_ftp::serve(store));

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use node::{
     clock::now,
-    requests::{blocking, fate_unknown, read_barrier},
+    requests::{blocking, fate_unknown, patient_read_barrier},
 };
 use replica::{
     Operation, WallTime, levels,
@@ -36,23 +36,26 @@ pub struct RotatedKey {
 #[derive(Clone)]
 pub struct Keyring {
     pub(crate) store: Store,
+    /// The client's address; `None` for a local keyring.
+    remote: Option<IpAddr>,
     started: Instant,
     has_passed_barrier: bool,
 }
 
 impl Store {
-    /// Begins a request with an access key. Waits for a read barrier, so a revoked key is never accepted.
-    pub async fn keyring(&self) -> Result<Keyring> {
+    /// Begins a request with an access key, for the client at `from`. Waits for a read barrier, so a revoked key
+    /// is never accepted.
+    pub async fn keyring(&self, from: IpAddr) -> Result<Keyring> {
         let keyring = self.local_keyring();
         self.require_level(levels::OBJECTS).await?;
-        read_barrier(&self.node).await?;
-        Ok(Keyring { has_passed_barrier: true, ..keyring })
+        patient_read_barrier(&self.node).await?;
+        Ok(Keyring { remote: Some(from), has_passed_barrier: true, ..keyring })
     }
 
     /// Returns a keyring with the access keys as this node last saw them. It works without a quorum, and may
     /// be stale.
     pub fn local_keyring(&self) -> Keyring {
-        Keyring { store: self.clone(), started: Instant::now(), has_passed_barrier: false }
+        Keyring { store: self.clone(), remote: None, started: Instant::now(), has_passed_barrier: false }
     }
 }
 
@@ -103,7 +106,7 @@ impl Keyring {
     /// this keyring, and the client must have proven that it knows the secret.
     pub fn handle(&self, key: AccessKey) -> Handle {
         self.record_use(&key);
-        Handle::new(&self.store, Principal::Key(key), self.started, self.has_passed_barrier)
+        Handle::new(&self.store, Principal::Key(key), self.remote, self.started, self.has_passed_barrier)
     }
 }
 
@@ -111,7 +114,8 @@ impl Keyring {
 impl Handle {
     pub async fn access_keys(&self) -> Result<Vec<AccessKey>> {
         self.principal().check_admin()?;
-        self.store.keyring().await?.all().await
+        self.store.require_level(levels::OBJECTS).await?;
+        self.view(|view| Ok(state::access_keys(view.state)?)).await
     }
 
     /// Returns all access keys, and their activity in the same order. The second list is empty below the

@@ -3,9 +3,12 @@
 //! This file has the steps that the operations share: the read barrier, the permission checks of writes, and
 //! the route to the leader. A *stamp* identifies a write within a session, so that a retry executes once.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use node::{
@@ -13,7 +16,7 @@ use node::{
     media::{self, StoredValue},
     membership::features::{is_active, needs_upgrade},
     objects::{self, ConfirmedBlob, Proposal},
-    requests::{blocking, member, not_leader, read_barrier},
+    requests::{blocking, member, not_leader, patient_read_barrier, read_barrier},
     security::caller::Caller,
 };
 use replica::{
@@ -35,7 +38,8 @@ use crate::{
     view::View,
 };
 
-/// The maximum number of large values that one listener sends to its clients at a time.
+/// The maximum number of large values that one listener sends to its clients at a time, unless it has
+/// a limit of its own.
 const DOWNLOADS_MAX: usize = 24;
 
 /// A listener's entry point to the node's data. Cheap to clone.
@@ -62,9 +66,11 @@ impl Store {
         }
     }
 
-    /// Creates a store for another listener. It has its own limits, but shares the count of wrong secrets.
-    pub fn for_listener(&self) -> Store {
-        Store { verifier: self.verifier.clone(), ..Store::new(self.node.clone()) }
+    /// Creates a store for another listener. It has its own limits, among them `downloads_max`, but shares
+    /// the count of wrong secrets.
+    pub fn for_listener(&self, downloads_max: usize) -> Store {
+        let downloads = Arc::new(Semaphore::new(downloads_max));
+        Store { downloads, verifier: self.verifier.clone(), ..Store::new(self.node.clone()) }
     }
 
     pub fn node(&self) -> &Arc<Node> {
@@ -73,7 +79,8 @@ impl Store {
 
     /// Begins a request of a gRPC client. The handle for an access key comes from a [`crate::Keyring`].
     pub fn handle(&self, caller: Caller) -> Handle {
-        Handle::new(self, Principal::Caller(caller), Instant::now(), false)
+        let remote = caller.remote.map(|remote| remote.ip());
+        Handle::new(self, Principal::Caller(caller), remote, Instant::now(), false)
     }
 
     /// Fails unless all members support this feature level. Older ones would crash on its log entries.
@@ -101,6 +108,8 @@ pub(crate) enum WriteRoute {
 pub struct Handle {
     pub(crate) store: Store,
     principal: Arc<Principal>,
+    /// The client's address; `None` on the node's own socket, and for the node's own work.
+    pub(crate) remote: Option<IpAddr>,
     pub(crate) route: WriteRoute,
     /// When the request began, for the latency metrics.
     pub(crate) started: Instant,
@@ -126,12 +135,14 @@ impl Handle {
     pub(crate) fn new(
         store: &Store,
         principal: Principal,
+        remote: Option<IpAddr>,
         started: Instant,
         has_passed_barrier: bool,
     ) -> Handle {
         Handle {
             store: store.clone(),
             principal: Arc::new(principal),
+            remote,
             route: WriteRoute::Relayed,
             started,
             owned_key: None,
@@ -209,7 +220,11 @@ impl Handle {
     /// Waits for a read barrier, unless the handle has passed one that has not expired.
     pub(crate) async fn barrier(&self) -> Result<()> {
         if !self.has_passed_barrier.load(Ordering::Relaxed) {
-            read_barrier(self.node()).await?;
+            // A gRPC client tries again by itself, and at another node.
+            match *self.principal {
+                Principal::Key(_) => patient_read_barrier(self.node()).await?,
+                Principal::Caller(_) => read_barrier(self.node()).await?,
+            }
             self.has_passed_barrier.store(true, Ordering::Relaxed);
         }
         Ok(())

@@ -71,7 +71,7 @@ impl Handle {
         self.check_multipart(upload)?;
         let limit = SizeLimit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
         Upload::open(self, &upload.key, size, async {
-            Ok(IncomingValue::for_part(self.node(), limit.await?))
+            Ok(IncomingValue::for_part(self.node(), self.remote, limit.await?))
         })
         .await
     }

@@ -68,7 +68,7 @@ impl Handle {
             view.check(Access::Add, key.as_bytes())?;
             Ok(state::head(view.state, key.as_bytes())?)
         });
-        UploadAttempt::default().observe(self.node(), 0, StepLocation::ThisNode, lookup).await
+        UploadAttempt::default().observe(self.node(), 0, StepLocation::Leader, None, lookup).await
     }
 
     /// Returns the sizes of the parts of a value from a multipart upload. Any other value is one part.

@@ -55,9 +55,11 @@ impl Handle {
         let incoming = async {
             let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
-                WriteRoute::Relayed => IncomingValue::new(self.node(), limit),
-                WriteRoute::Plain(deadline) => IncomingValue::for_plain_client(self.node(), limit, deadline)?,
-                WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), limit)?,
+                WriteRoute::Relayed => IncomingValue::new(self.node(), self.remote, limit),
+                WriteRoute::Plain(deadline) => {
+                    IncomingValue::for_plain_client(self.node(), self.remote, limit, deadline)?
+                }
+                WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), self.remote, limit)?,
             })
         };
         Upload::open(self, key, size, incoming).await
@@ -71,8 +73,9 @@ impl Handle {
     ) -> Result<Outcome> {
         let size = uploaded.size();
         let attempt = uploaded.attempt;
+        let progress = uploaded.received.blob.as_ref().map(|blob| blob.progress.clone());
         let commit = self.commit(operation, uploaded.received.blob.as_mut());
-        let outcome = attempt.observe(self.node(), size, StepLocation::Leader, commit).await?;
+        let outcome = attempt.observe(self.node(), size, StepLocation::Leader, progress, commit).await?;
 
         // A false condition counts too: the node has done its part.
         let is_stored = matches!(
@@ -99,7 +102,8 @@ impl Upload {
     ) -> Result<Upload> {
         let node = handle.node().clone();
         let attempt = UploadAttempt::of(handle, key);
-        let incoming = attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, incoming).await?;
+        let incoming =
+            attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, None, incoming).await?;
         Ok(Upload { node, attempt, incoming, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
     }
 
@@ -115,11 +119,9 @@ impl Upload {
         self.jpeg_end.write(&bytes);
 
         let size = self.size() + bytes.len() as u64;
-        self.attempt
-            .observe(&self.node, size, StepLocation::ThisNode, async {
-                Ok(self.incoming.write(bytes).await?)
-            })
-            .await
+        let progress = Some(self.incoming.progress().clone());
+        let write = async { Ok(self.incoming.write(bytes).await?) };
+        self.attempt.observe(&self.node, size, StepLocation::ThisNode, progress, write).await
     }
 
     /// The number of bytes received so far.
@@ -132,8 +134,10 @@ impl Upload {
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<UploadedValue> {
         let size = self.size();
         let lacks_jpeg_end = self.jpeg_end.lacks_end();
+        let progress = Some(self.incoming.progress().clone());
         let finish = async { Ok(self.incoming.finish_with(hash).await?) };
-        let received = self.attempt.observe(&self.node, size, StepLocation::ThisNode, finish).await?;
+        let received =
+            self.attempt.observe(&self.node, size, StepLocation::ThisNode, progress, finish).await?;
 
         let probed = self.prefix.finish(&self.node, &received.value).await?;
         Ok(UploadedValue { received, probed, lacks_jpeg_end, attempt: self.attempt, is_counted: false })

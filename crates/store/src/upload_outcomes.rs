@@ -8,14 +8,16 @@
 //! of space counts as a failure, and for others only a disk that is full for everybody.
 
 use std::{
+    net::IpAddr,
     pin::pin,
     time::{Duration, Instant},
 };
 
 use node::{
     Node,
+    blobs::BlobProgress,
     error::Kind,
-    live_state::uploads::outcomes::{Failure, Step, StepEnd},
+    live_state::uploads::outcomes::{Failure, Step, StepEnd, StepId},
 };
 use proto::v1::Reason;
 use replica::{Key, state::AccessRole};
@@ -50,15 +52,19 @@ impl UploadAttempt {
         UploadAttempt { is_camera: handle.is_camera(key), was_disk_full: handle.node().disk().is_full() }
     }
 
-    /// Runs `work` as a step of the upload, and records how it ends. `bytes` is the upload's size so far.
+    /// Runs `work` as a step of the upload, and records how it ends. `bytes` is the upload's size so far,
+    /// and `progress` that of its blob, if it may have one.
     pub async fn observe<T>(
         self,
         node: &Node,
         bytes: u64,
         location: StepLocation,
+        progress: Option<BlobProgress>,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let step = node.uploads().outcomes.begin(bytes, Instant::now());
+        let is_at_leader = location == StepLocation::Leader;
+        let step =
+            node.uploads().outcomes.begin(Step { began_at: Instant::now(), bytes, is_at_leader, progress });
         let mut guard = StepGuard { node, step, end: StepEnd::Dropped };
         let result = work.await;
         let failure = result.as_ref().err().and_then(|error| self.failure(error, location));
@@ -85,7 +91,11 @@ impl UploadAttempt {
                 _ => (true, true),
             }
         };
-        (is_fault && counts).then(|| Failure { cause: error.message().to_owned(), is_local })
+        (is_fault && counts).then(|| Failure {
+            cause: error.message().to_owned(),
+            is_local,
+            is_wait_for_peers: false,
+        })
     }
 }
 
@@ -96,7 +106,7 @@ pub(crate) fn record_stored(node: &Node, bytes: u64) {
 /// Reports the end of a step when it is dropped, so that a cancelled step is recorded too.
 struct StepGuard<'a> {
     node: &'a Node,
-    step: Step,
+    step: StepId,
     end: StepEnd,
 }
 
@@ -112,8 +122,8 @@ impl Drop for StepGuard<'_> {
 impl Store {
     /// Like [`Store::keyring`], for a client that wants to upload. A slow or failed read barrier is recorded
     /// as a step of an upload, if the access keys that this node last saw allow the client to write.
-    pub async fn keyring_for_upload(&self, id: &str, secret: &str) -> Result<Keyring> {
-        let mut keyring = pin!(self.keyring());
+    pub async fn keyring_for_upload(&self, id: &str, secret: &str, from: IpAddr) -> Result<Keyring> {
+        let mut keyring = pin!(self.keyring(from));
         let early_failure = match timeout(BARRIER_USUAL, &mut keyring).await {
             Ok(Ok(keyring)) => return Ok(keyring),
             result => result.ok(),
@@ -128,7 +138,7 @@ impl Store {
         match self.local_keyring().verify_without_delay(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
                 UploadAttempt::default()
-                    .observe(&self.node, 0, StepLocation::ThisNode, wait_for_keyring)
+                    .observe(&self.node, 0, StepLocation::Leader, None, wait_for_keyring)
                     .await
             }
             _ => wait_for_keyring.await,

@@ -252,11 +252,15 @@ impl Node {
 
     /// Checks that the peak memory of the node has stayed within what a small board can spare.
     pub fn assert_little_memory(&self) {
+        self.assert_peak_memory_below(PEAK_MEMORY_MAX_BYTES);
+    }
+
+    pub fn assert_peak_memory_below(&self, max_bytes: u64) {
         let memory = self.memory();
         // Unoptimized code is several times as large as the code that runs on a board.
         let peak = if crate::binaries::is_optimized() { memory.peak } else { memory.peak - memory.code };
         println!("{}: peak memory {} MiB", self.name, peak >> 20);
-        assert!(peak < PEAK_MEMORY_MAX_BYTES, "{}: {memory:?}", self.name);
+        assert!(peak < max_bytes, "{}: {memory:?}", self.name);
     }
 
     /// Returns a client that talks only to this node, and follows no redirect to the leader.
@@ -283,6 +287,12 @@ impl Node {
         let folders = entries(&self.data.join("blobs")).filter(|folder| folder.file_name().len() == 2);
         let files = folders.flat_map(|folder| entries(&folder.path()).collect::<Vec<_>>());
         files.map(|file| (file.file_name().to_string_lossy().into_owned(), file.ino())).collect()
+    }
+
+    /// The number of uploads and pushes that have begun to write a file on the node's disk.
+    pub fn unfinished_blobs(&self) -> usize {
+        let files = fs::read_dir(self.data.join("blobs/tmp")).into_iter().flatten().flatten();
+        files.filter(|file| file.file_name().to_string_lossy().starts_with("upload-")).count()
     }
 
     /// The file of a blob on the node's disk.

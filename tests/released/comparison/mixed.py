@@ -20,6 +20,8 @@ OLD_CLIENT = f"{OLD}/kv"
 NEW_CLIENT = "kv"
 # Values above 64 KiB are replicated outside of the log.
 VALUE_BYTES = (100, 300_000)
+# More than a node streams to a peer, so that the others are pushed from its disk.
+SLOW_UPLOADS = 30
 # Long enough for elections on a busy machine. It ends before the step's timeout, so that the client gives its reason.
 CLIENT_TIMEOUT_S = 60
 REPORTED_LOG_LINES = 10
@@ -98,6 +100,26 @@ class Cluster:
         by_new = self.write(NEW_CLIENT, follower, f"{name}-new-client")
         self.check_values(OLD_CLIENT, by_new)
 
+    def check_slow_uploads(self, leader: int) -> None:
+        """The new leader stores a picture beside uploads whose senders pause, and the old nodes get all of them."""
+        self.make_leader(leader)
+        client = client_at(NEW_CLIENT, leader)
+        numbers = f"$(seq {SLOW_UPLOADS})"
+        video = "{ echo $n; filled 900000 v; flock -s pause echo end; }"
+        self.run(f"""
+            exec 9>pause && flock 9
+            uploads=
+            for n in {numbers}; do {video} 9>&- | {client} upload video-$n - 9>&- & uploads="$uploads $!"; done
+            eventually sh -c 'test $(ls n{leader}/blobs/tmp | wc -l) -ge {SLOW_UPLOADS}'
+            filled 300000 p | {client} upload picture - && flock -u 9 || exit
+            for upload in $uploads; do wait $upload || exit; done
+        """)
+        self.run(f"stop {leader}")
+        old_nodes = client_at(OLD_CLIENT, *peers_of(leader))
+        self.run(f"for n in {numbers}; do {video} >video && {old_nodes} get video-$n | cmp - video || exit; done")
+        self.start(leader)
+        self.await_healthy()
+
 
 def cluster_from_arguments() -> Cluster:
     home, server, client, shim, old_server, old_client = map(Path, sys.argv[1:])
@@ -121,6 +143,8 @@ def main() -> None:
         cluster.upgrade(node)
         cluster.check_clients(leader=last, follower=node)
         cluster.check_clients(leader=node, follower=last)
+        if len(cluster.upgraded) == 1:
+            cluster.check_slow_uploads(leader=node)
 
     cluster.upgrade(last)
     cluster.run(f"await_level {NEW_CLIENT}")

@@ -3,6 +3,8 @@
 //!
 //! On the wire, to *freeze* is to take a snapshot, and a *moment* is the id of that snapshot.
 
+use std::net::IpAddr;
+
 use node::{
     Error, Node,
     backup::{self, KeyToRestore, restore, restore_access_key},
@@ -42,6 +44,7 @@ impl Services {
     /// Receives the header and the chunks of a large value, and restores its key.
     async fn receive_value(
         &self,
+        from: Option<IpAddr>,
         mut parts: Streaming<wire::RestoreValueRequest>,
         progress: BlobProgress,
     ) -> Reply<wire::RestoreValueResponse> {
@@ -58,7 +61,7 @@ impl Services {
         require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
 
         let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
-        let mut incoming = IncomingValue::new(&self.node, limit);
+        let mut incoming = IncomingValue::new(&self.node, from, limit);
         incoming.report_to(progress);
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
@@ -179,7 +182,8 @@ impl backup_server::Backup for Services {
     ) -> Reply<wire::RestoreValueResponse> {
         self.require_admin_and_backup_level(&request).await?;
         let id = UploadId::of(&request)?;
-        self.uploads.run(id, |progress| self.receive_value(request.into_inner(), progress)).await
+        let from = Caller::of(&request).remote.map(|remote| remote.ip());
+        self.uploads.run(id, |progress| self.receive_value(from, request.into_inner(), progress)).await
     }
 
     async fn restore_access_keys(

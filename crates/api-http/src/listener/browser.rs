@@ -10,12 +10,16 @@ use hyper::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CACHE_CONTROL, HeaderValue, ORIGIN, SET_COOKIE, VARY},
 };
-use node::web_access::{
-    authority,
-    session_token::{SessionToken, no_cookie},
+use node::{
+    requests::READ_TIMEOUT,
+    web_access::{
+        authority,
+        session_token::{SessionToken, no_cookie},
+    },
 };
 use s3s::{Body, S3Error};
 use store::{Access, AccessKey, Keyring, Principal};
+use tokio::time::timeout;
 
 use super::server::{ClientConnection, HttpServer, unauthenticated};
 use crate::{
@@ -76,11 +80,13 @@ impl HttpServer {
         // that link opens nothing else without its access key, which every other call checks again.
         let may_be_stale = is_state || is_login && password.is_none();
         let keyring = if !may_be_stale {
-            self.store.keyring().await?
+            self.store.keyring(client.from).await?
         } else if self.page.is_cut_off() {
             self.store.local_keyring()
         } else {
-            self.store.keyring().await.unwrap_or_else(|_| self.store.local_keyring())
+            // The page must learn the state even while a busy link delays the barrier.
+            let keyring = timeout(READ_TIMEOUT, self.store.keyring(client.from)).await;
+            keyring.ok().and_then(Result::ok).unwrap_or_else(|| self.store.local_keyring())
         };
         if is_login {
             return self.log_in(&keyring, client, password, headers).await;
@@ -156,12 +162,12 @@ impl HttpServer {
     ) -> Result<Response<Body>, S3Error> {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if !is_read || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
-            return Err(unauthenticated(client, &self.require_access_keys().await?));
+            return Err(unauthenticated(client, &self.require_access_keys(client).await?));
         }
 
-        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        let keyring = self.store.keyring(client.from).await.map_err(to_s3)?;
         let Ok(BrowserSession { key, .. }) = self.session(&keyring, client, request.headers()).await else {
-            return Err(unauthenticated(client, &self.require_access_keys().await?));
+            return Err(unauthenticated(client, &self.require_access_keys(client).await?));
         };
 
         let mut response = plain::respond(&self.s3, keyring.handle(key), request).await?;

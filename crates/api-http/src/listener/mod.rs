@@ -52,6 +52,8 @@ use self::{
 
 /// The limit on open connections. An idle connection over https takes up to 64 KiB of memory.
 pub const CONNECTIONS_MAX: usize = 640;
+/// The most large values that are sent at a time. A viewer holds its download for as long as its video plays.
+const DOWNLOADS_MAX: usize = 64;
 /// The limit on connections from one address. Loopback addresses are exempt.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 384;
 /// How many connections may stay open between requests.
@@ -76,7 +78,7 @@ pub async fn serve(store: store::Store, monitor: Arc<alerts::Monitor>) {
     };
     log::info!(address:%; "answering over http and https");
 
-    let server = Arc::new(HttpServer::new(store, monitor));
+    let server = Arc::new(HttpServer::new(store.for_listener(DOWNLOADS_MAX), monitor));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
     let handle = |socket, from| serve_connection(server.clone(), keep_alive.clone(), socket, from);

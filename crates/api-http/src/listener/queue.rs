@@ -6,17 +6,16 @@
 //! - A request keeps its permit until the last bytes of its response are written.
 
 use std::{
-    collections::BTreeMap,
     net::IpAddr,
     pin::{Pin, pin},
-    sync::{Arc, Mutex, Weak},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use node::net::ConnectionLimits;
+use node::net::{AddressQueues, ConnectionLimits};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
@@ -33,8 +32,7 @@ pub struct RequestQueue {
     /// Bounds the waiting requests, in total and per address.
     waiting: ConnectionLimits,
     active: Arc<Semaphore>,
-    /// The permits of each address. Entries without requests are removed when another one is added.
-    active_by_address: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
+    active_by_address: AddressQueues,
 }
 
 /// The right to handle one request, until this is dropped.
@@ -49,17 +47,16 @@ impl RequestQueue {
         RequestQueue {
             waiting: ConnectionLimits::new(WAITING_MAX, WAITING_PER_ADDRESS_MAX),
             active: Arc::new(Semaphore::new(ACTIVE_MAX)),
-            active_by_address: Mutex::default(),
+            active_by_address: AddressQueues::new(ACTIVE_PER_ADDRESS_MAX),
         }
     }
 
     /// Waits for a permit. Returns `None` if the queue is full, or after `WAIT_TIMEOUT`.
     pub async fn enter(&self, from: IpAddr) -> Option<RequestPermit> {
         let mut permit = pin!(async {
-            let address_permit = if from.is_loopback() {
-                None
-            } else {
-                Some(self.permits_of(from).acquire_owned().await.ok()?)
+            let address_permit = match self.active_by_address.of(from) {
+                Some(permits) => Some(permits.acquire_owned().await.ok()?),
+                None => None,
             };
             Some(RequestPermit {
                 _of_address: address_permit,
@@ -76,17 +73,6 @@ impl RequestQueue {
 
         let _waiting = self.waiting.at(from).zip(self.waiting.client())?;
         timeout(WAIT_TIMEOUT, permit).await.ok()?
-    }
-
-    /// Returns the semaphore of an address, creating it if necessary.
-    fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
-        let mut by_address = self.active_by_address.lock().unwrap();
-        by_address.get(&address).and_then(Weak::upgrade).unwrap_or_else(|| {
-            by_address.retain(|_, permits| permits.strong_count() > 0);
-            let permits = Arc::new(Semaphore::new(ACTIVE_PER_ADDRESS_MAX));
-            by_address.insert(address, Arc::downgrade(&permits));
-            permits
-        })
     }
 }
 
@@ -172,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queue_is_bounded_and_forgets_addresses() {
+    async fn queue_is_bounded() {
         let queue = RequestQueue::new();
         let all: Vec<_> = (1..=9).map(|host| fill(&queue, host)).collect();
         let count = |(active, waiting): &(Vec<_>, Vec<_>)| active.len() + waiting.len();
@@ -181,7 +167,6 @@ mod tests {
 
         drop(all);
         assert_eq!(fill(&queue, 10).0.len(), ACTIVE_PER_ADDRESS_MAX);
-        assert_eq!(queue.active_by_address.lock().unwrap().len(), 1);
     }
 
     #[tokio::test]

@@ -144,9 +144,9 @@ impl HttpServer {
             Err(s3_error!(SlowDown, "too many requests are waiting; try again"))
         } else {
             match auth_method {
-                AuthMethod::Signed => self.serve_signed(request).await,
+                AuthMethod::Signed => self.serve_signed(client, request).await,
                 AuthMethod::Form => self.serve_form(client, &uploader, request).await,
-                AuthMethod::Preflight => self.serve_preflight(request).await,
+                AuthMethod::Preflight => self.serve_preflight(client, request).await,
                 AuthMethod::Unsigned(password) => {
                     self.serve_unsigned(client, &uploader, password, request).await
                 }
@@ -172,14 +172,18 @@ impl HttpServer {
     }
 
     /// Checks that this node can serve, and returns the access keys after a read barrier.
-    async fn keyring(&self) -> Result<Keyring, S3Error> {
+    async fn keyring(&self, client: ClientConnection) -> Result<Keyring, S3Error> {
         self.check_serving().await?;
-        self.store.keyring().await.map_err(to_s3)
+        self.store.keyring(client.from).await.map_err(to_s3)
     }
 
     /// Passes a signed request to the S3 service, which verifies the signature with the keyring.
-    async fn serve_signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
-        let keyring = self.keyring().await?;
+    async fn serve_signed(
+        &self,
+        client: ClientConnection,
+        mut request: Request<RequestBody>,
+    ) -> Result<Response<Body>, S3Error> {
+        let keyring = self.keyring(client).await?;
         request.extensions_mut().insert(keyring);
         s3::call(&self.s3, request).await
     }
@@ -193,17 +197,21 @@ impl HttpServer {
     ) -> Result<Response<Body>, S3Error> {
         let is_foreign = is_from_foreign_page(request.headers());
         match s3::SignedForm::read(request).await? {
-            Some(form) => form.store(&self.keyring().await?, uploader).await,
+            Some(form) => form.store(&self.keyring(client).await?, uploader).await,
             None if is_foreign => Err(cross_origin_error()),
             None => {
                 self.check_serving().await?;
-                Ok(refusal(unauthenticated(client, &self.require_access_keys().await?), false))
+                Ok(refusal(unauthenticated(client, &self.require_access_keys(client).await?), false))
             }
         }
     }
 
-    async fn serve_preflight(&self, request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
-        cors::preflight(&self.keyring().await?, &request.into_parts().0).await
+    async fn serve_preflight(
+        &self,
+        client: ClientConnection,
+        request: Request<RequestBody>,
+    ) -> Result<Response<Body>, S3Error> {
+        cors::preflight(&self.keyring(client).await?, &request.into_parts().0).await
     }
 
     /// Routes a request without an S3 signature: to the page's files, a shared link, the root certificate, a
@@ -225,7 +233,7 @@ impl HttpServer {
             return Ok(response);
         }
         if is_read && path.starts_with(page::SHARED) {
-            return page::shared(&self.s3, &self.store, &self.keyring().await?, request).await;
+            return page::shared(&self.s3, &self.store, &self.keyring(client).await?, request).await;
         }
         if is_read && path == ROOT_CERTIFICATE {
             return self.root_certificate().await;
@@ -236,7 +244,7 @@ impl HttpServer {
 
         self.check_serving().await?;
         if path == "/" && is_read {
-            self.require_access_keys().await?;
+            self.require_access_keys(client).await?;
             return Ok(text_response(StatusCode::OK, WELCOME));
         }
         if !is_read && is_from_foreign_page(request.headers()) {
@@ -245,8 +253,8 @@ impl HttpServer {
 
         let Some((id, secret)) = password else { return self.serve_file_to_browser(client, request).await };
         let keyring = match *request.method() {
-            Method::PUT | Method::POST => self.store.keyring_for_upload(&id, &secret).await,
-            _ => self.store.keyring().await,
+            Method::PUT | Method::POST => self.store.keyring_for_upload(&id, &secret, client.from).await,
+            _ => self.store.keyring(client.from).await,
         };
         let keyring = keyring.map_err(to_s3)?;
         let key = self.verify(&keyring, client, &id, &secret).await?;
@@ -283,14 +291,17 @@ impl HttpServer {
     }
 
     /// Returns all access keys, possibly stale. Fails if the cluster has none.
-    pub(super) async fn require_access_keys(&self) -> Result<Vec<AccessKey>, S3Error> {
+    pub(super) async fn require_access_keys(
+        &self,
+        client: ClientConnection,
+    ) -> Result<Vec<AccessKey>, S3Error> {
         let keys = self.store.local_keyring().all().await.map_err(to_s3)?;
         if !keys.is_empty() {
             return Ok(keys);
         }
 
         // A node that has just started may have yet to learn of them.
-        let keys = self.store.keyring().await.map_err(to_s3)?.all().await.map_err(to_s3)?;
+        let keys = self.store.keyring(client.from).await.map_err(to_s3)?.all().await.map_err(to_s3)?;
         if !keys.is_empty() {
             return Ok(keys);
         }
@@ -324,7 +335,7 @@ impl HttpServer {
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
         let Some(key) = keyring.verify(id, secret, client.from).await.map_err(to_s3)? else {
-            let mut refusal = unauthenticated(client, &self.require_access_keys().await?);
+            let mut refusal = unauthenticated(client, &self.require_access_keys(client).await?);
             if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
                 refusal.set_message(
                     "the user or the password is wrong; they are the id and the secret of an access key",

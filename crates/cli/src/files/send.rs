@@ -49,8 +49,8 @@ use transfer::pacer::Pacer;
 
 /// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
 const FILES_MAX: usize = 128;
-/// Maximum number of files above 64 KiB that are sent at a time. A node accepts eight. Each waits for the
-/// cards to sync it, and they sync several in hardly more time than one.
+/// Maximum number of files above 64 KiB that are sent at a time. A node streams eight to its peers. Each
+/// waits for the cards to sync it, and they sync several in hardly more time than one.
 const LARGE_MAX: usize = 8;
 /// How many further large files are opened and hashed meanwhile, so that the next one can begin at once.
 const LARGE_READY_MAX: usize = 4;

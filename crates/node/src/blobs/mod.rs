@@ -9,16 +9,15 @@ mod batches;
 mod collector;
 mod fetch;
 mod fetcher;
-mod progress;
 mod push;
+mod quorum;
 mod remote;
 mod removals;
 mod upload;
 
+pub use crate::local_blobs::progress::{BlobProgress, sleep_until_postponed};
 pub use collector::collect_garbage;
 pub use fetch::{is_at_peer, is_here, is_missing_everywhere, is_unreferenced};
 pub use fetcher::fetch_missing;
-pub use progress::{BlobProgress, sleep_until_postponed};
-pub use push::Push;
 pub use remote::{RemoteRange, Unavailable};
 pub use upload::{Upload, UploadError, confirm, upload_failed};

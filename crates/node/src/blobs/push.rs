@@ -1,13 +1,15 @@
-//! Sends a blob to one peer.
+//! Sends a blob to one peer: as a stream while it arrives, or from this disk once it is complete.
+//!
+//! [`push_queue`](crate::local_blobs::push_queue) decides how many pushes run, and which ones wait.
 
 use std::{
     pin::pin,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 
 use bytes::Bytes;
-use dial::Meter;
+use dial::{Meter, PROGRESS_MIN_BYTES};
 use futures_util::stream::FuturesUnordered;
 use proto::{
     details,
@@ -16,21 +18,27 @@ use proto::{
 use raft::{Index, NodeId, Term};
 use storage::BlobHash;
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::JoinHandle,
     time::{Instant, sleep, timeout, timeout_at},
 };
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 use tonic::Status;
 
-use super::progress::{BlobProgress, TransferCounter};
 use crate::{
     Node,
-    local_blobs::{CHUNKS_QUEUED, push_links::PushLink, serve},
+    local_blobs::{
+        progress::{BlobProgress, TransferCounter},
+        push_links::PushLink,
+        push_queue::PushSlot,
+        serve,
+    },
     net::traffic::{Traffic, unless_stalled},
     peers::{DialError, dial_link},
 };
 
+/// How many chunks may wait for the connection.
+const CHUNKS_QUEUED: usize = 2;
 /// A peer that accepts no data for this long is dropped from the transfer. The upload sends it the file
 /// again while a quorum is missing; otherwise the peer fetches the blob later by itself.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,6 +60,8 @@ pub struct Push {
     /// The connection's byte counter, set once there is a connection. The task has only a weak reference, by
     /// which it notices that the `Push` was dropped.
     traffic: Arc<OnceLock<Traffic>>,
+    /// The slot, which the task holds until the transfer ends.
+    slot: Weak<Mutex<PushSlot>>,
 }
 
 /// Why a peer did not take a blob.
@@ -94,9 +104,48 @@ pub struct AckRequest {
     pub size: u64,
 }
 
+/// A blob on this disk, and what is needed to have it confirmed by peers.
+#[derive(Clone)]
+pub struct StoredBlob {
+    pub node: Arc<Node>,
+    pub cluster_id: [u8; 16],
+    pub request: AckRequest,
+    pub progress: BlobProgress,
+    /// Closes when nobody waits for confirmations any more.
+    pub is_awaited: watch::Receiver<()>,
+}
+
+impl StoredBlob {
+    /// Waits for a slot to push `size` bytes to the peer. That is no stall while the peer takes other bytes.
+    ///
+    /// Returns `None` once nobody waits for the blob. The peer then fetches it by itself, so the queue of a slow
+    /// peer is no longer than the list of running uploads.
+    async fn wait_for_slot(&self, peer: NodeId, size: u64) -> Option<PushSlot> {
+        let queue = self.node.blobs.pushes_to(peer);
+        let mut slot = pin!(queue.wait_for_slot(size));
+        let mut is_awaited = self.is_awaited.clone();
+        loop {
+            let delivered_bytes = queue.delivered.bytes();
+            tokio::select! {
+                biased;
+                slot = &mut slot => return Some(slot),
+                _ = is_awaited.changed() => return None,
+                () = sleep(PROGRESS_PERIOD) => {}
+            }
+            self.progress.record_queueing(peer, queue.delivered.bytes() - delivered_bytes);
+        }
+    }
+}
+
 impl Push {
     /// Starts a transfer to the peer. It connects in the background, so a failure shows only in later calls.
-    pub fn open(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, progress: &BlobProgress) -> Push {
+    pub fn open(
+        node: Arc<Node>,
+        cluster_id: [u8; 16],
+        peer: NodeId,
+        slot: PushSlot,
+        progress: &BlobProgress,
+    ) -> Push {
         let (parts, stream) = mpsc::channel(CHUNKS_QUEUED);
         let header = wire::push_blob_request::Header {
             cluster_id: cluster_id.to_vec().into(),
@@ -105,16 +154,14 @@ impl Push {
         };
         parts.try_send(part(wire::push_blob_request::Part::Header(header))).expect("the queue is new");
 
-        let permit = node.blobs.permit_to_push(peer);
+        let task_slot = Arc::new(Mutex::new(slot));
+        let slot = Arc::downgrade(&task_slot);
         let traffic = Arc::new(OnceLock::new());
         let weak_traffic = Arc::downgrade(&traffic);
         let counter = progress.begin_transfer(peer);
         let task = tokio::spawn(async move {
+            let _slot = task_slot;
             let failed = |reason: String| PushError { reason, outcome: PushOutcome::Failed };
-            // The permit is held until the transfer ends.
-            let Some(_permit) = permit else {
-                return Err(failed("too many transfers to it are in progress".into()));
-            };
 
             let mut link = open_link(&node, peer).await.map_err(|error| {
                 failed(error.map_or("its address is not known".into(), |error| error.to_string()))
@@ -125,7 +172,8 @@ impl Push {
 
             // The queued chunks of a dropped transfer would occupy a slow link for nothing.
             let stream = ReceiverStream::new(stream).take_while(move |_| weak_traffic.strong_count() > 0);
-            match count_delivered(&link.meter, counter, link.client.push_blob(stream)).await {
+            let delivered = node.blobs.pushes_to(peer).delivered.clone();
+            match count_delivered(&link.meter, counter, &delivered, link.client.push_blob(stream)).await {
                 Ok(have) => {
                     node.blobs.links.keep(link);
                     Ok(have.into_inner())
@@ -143,7 +191,7 @@ impl Push {
             }
         });
 
-        Push { peer, parts, task, traffic }
+        Push { peer, parts, task, traffic, slot }
     }
 
     pub fn peer(&self) -> NodeId {
@@ -188,6 +236,9 @@ impl Push {
     /// Ends the transfer. Returns true if the peer has stored the blob durably, and has confirmed that in
     /// response to this `AckRequest`.
     pub async fn finish(self, me: NodeId, cluster_id: [u8; 16], request: AckRequest) -> bool {
+        if let Some(slot) = self.slot.upgrade() {
+            slot.lock().unwrap().shrink_to(request.size);
+        }
         self.request_ack(me, cluster_id, request).await == PushOutcome::Stored
     }
 
@@ -227,40 +278,31 @@ impl Push {
 
     /// Asks whether the peer holds a blob that is on this disk, and sends it if not. Returns whether the peer
     /// has confirmed the blob.
-    pub async fn ensure_stored(
-        node: Arc<Node>,
-        cluster_id: [u8; 16],
-        peer: NodeId,
-        request: AckRequest,
-        progress: BlobProgress,
-    ) -> bool {
+    pub async fn ensure_stored(blob: &StoredBlob, peer: NodeId) -> bool {
+        let StoredBlob { node, cluster_id, request, .. } = blob;
         let uncounted = BlobProgress::default();
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             // A transfer without chunks only asks.
-            let question = Push::open(node.clone(), cluster_id, peer, &uncounted);
-            match question.request_ack(node.id, cluster_id, request).await {
+            let Some(slot) = blob.wait_for_slot(peer, 0).await else { return false };
+            let question = Push::open(node.clone(), *cluster_id, peer, slot, &uncounted);
+            match question.request_ack(node.id, *cluster_id, *request).await {
                 PushOutcome::Stored => return true,
                 // Sending the bytes again would not help, and would wear out its card.
                 PushOutcome::Behind if Instant::now() >= deadline => return false,
                 PushOutcome::Behind => sleep(CATCH_UP_POLL_PERIOD).await,
-                PushOutcome::Failed => {
-                    return Push::send_file(node, cluster_id, peer, request, &progress).await;
-                }
+                PushOutcome::Failed => return Push::send_file(blob, peer).await,
                 PushOutcome::Refused => return false,
             }
         }
     }
 
     /// Sends a blob that is already on this disk. Returns whether the peer has confirmed it.
-    async fn send_file(
-        node: Arc<Node>,
-        cluster_id: [u8; 16],
-        peer: NodeId,
-        request: AckRequest,
-        progress: &BlobProgress,
-    ) -> bool {
-        let mut push = Push::open(node.clone(), cluster_id, peer, progress);
+    async fn send_file(blob: &StoredBlob, peer: NodeId) -> bool {
+        let StoredBlob { node, cluster_id, request, progress, .. } = blob;
+        let Some(slot) = blob.wait_for_slot(peer, request.size).await else { return false };
+
+        let mut push = Push::open(node.clone(), *cluster_id, peer, slot, progress);
         let mut chunks = serve(node.blobs.clone(), request.hash, 0..request.size, !node.disk.is_full());
         while let Some(chunk) = chunks.recv().await {
             let Ok(chunk) = chunk else { return false };
@@ -268,7 +310,7 @@ impl Push {
                 return false;
             }
         }
-        push.finish(node.id, cluster_id, request).await
+        push.finish(node.id, *cluster_id, *request).await
     }
 
     /// Queues one message of the stream. Returns false if the transfer has ended or stalled.
@@ -278,10 +320,12 @@ impl Push {
     }
 }
 
-/// Waits for the call of a transfer, and counts the bytes that its connection delivers meanwhile.
+/// Waits for the call of a transfer, and counts the bytes that its connection delivers meanwhile: in
+/// `counter` for its blob, and in `delivered` for its peer.
 async fn count_delivered<T>(
     meter: &Meter,
     mut counter: TransferCounter,
+    delivered: &Traffic,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
     let mut call = pin!(call);
@@ -290,6 +334,9 @@ async fn count_delivered<T>(
         let result = timeout(PROGRESS_PERIOD, &mut call).await;
         let bytes = meter.counts().unwrap_or_default().acknowledged.saturating_sub(position);
         position += bytes;
+        if bytes >= PROGRESS_MIN_BYTES {
+            delivered.add(bytes);
+        }
 
         match result {
             Err(_) => counter.record(bytes),
@@ -332,7 +379,7 @@ mod tests {
             while stream.recv().await.is_some() {}
             Ok(wire::Have::default())
         });
-        Push { peer: NodeId(peer), parts, task, traffic: Arc::default() }
+        Push { peer: NodeId(peer), parts, task, traffic: Arc::default(), slot: Weak::new() }
     }
 
     #[tokio::test]

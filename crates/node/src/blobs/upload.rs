@@ -10,24 +10,30 @@
 //! Invariants:
 //! - A manifest is proposed only after this node and enough peers for a quorum have stored the blob durably, and
 //!   have confirmed that in this term.
-//! - A peer is dropped from the transfer if it is gone, or if it is slow and the others are a quorum.
-//!   [`Upload::finish`] sends it the file again while a quorum is missing; otherwise it fetches the blob
-//!   later by itself.
+//! - A peer gets no stream if it has too many already. It is dropped from the transfer if it is gone, or if it
+//!   is slow and the others are a quorum. [`Upload::finish`] sends it the file from this disk while a quorum is
+//!   missing; otherwise it fetches the blob later by itself.
 //! - If anything fails before the proposal, the key is unchanged.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    mem,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use proto::v1::Reason;
 use raft::NodeId;
 use replica::BlobAcks;
 use storage::BlobHash;
-use tokio::{
-    task::{JoinSet, spawn_blocking},
-    time::{Instant, sleep},
-};
+use tokio::task::spawn_blocking;
 
-use super::{BlobProgress, Push, push::AckRequest, sleep_until_postponed};
+use super::{
+    BlobProgress,
+    push::{AckRequest, Push},
+    quorum::{Confirmations, PeerAnswer, QUORUM_TIMEOUT},
+};
 use crate::{
     Error, Member, Node,
     engine::EngineStatus,
@@ -37,8 +43,6 @@ use crate::{
     requests::not_leader,
 };
 
-/// The wait for a quorum fails once the blob has made no [progress](BlobProgress) for this long.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 const PUSH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Up to this size, an upload soon leaves a stalled peer behind if the others are a quorum. The buffers to a peer
 /// that has just lost power are full before that, and its connection takes longer to fail than a camera waits.
@@ -53,11 +57,14 @@ pub struct Upload {
     node: Arc<Node>,
     cluster_id: [u8; 16],
     local: BlobWriter,
-    peers: Vec<Push>,
+    streams: Vec<Push>,
+    /// The peers that are up, but had no slot for a stream.
+    queued_peers: Vec<NodeId>,
     progress: BlobProgress,
     /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
     size: u64,
+    opened_at: Instant,
     /// Whether the upload ends when this node no longer leads, because the client can repeat it at the next
     /// leader.
     requires_leadership: bool,
@@ -90,12 +97,34 @@ impl Upload {
         requires_leadership: bool,
         progress: BlobProgress,
     ) -> Upload {
-        let others = status.membership.members().filter(|id| *id != node.id && is_in_contact(&node, *id));
-        let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer, &progress)).collect();
+        let mut streams = Vec::new();
+        let mut queued_peers = Vec::new();
+        for peer in status.membership.members().filter(|id| *id != node.id && is_in_contact(&node, *id)) {
+            match node.blobs.pushes_to(peer).try_stream() {
+                Some(slot) => streams.push(Push::open(node.clone(), cluster_id, peer, slot, &progress)),
+                None => queued_peers.push(peer),
+            }
+        }
 
         let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = (!requires_leadership).then(blake3::Hasher::new);
-        Upload { node, cluster_id, local, peers, progress, hasher, size: 0, requires_leadership }
+        Upload {
+            node,
+            cluster_id,
+            local,
+            streams,
+            queued_peers,
+            progress,
+            hasher,
+            size: 0,
+            opened_at: Instant::now(),
+            requires_leadership,
+        }
+    }
+
+    /// Whether a peer that is up gets the bytes only after the last one.
+    pub fn has_queued_peers(&self) -> bool {
+        !self.queued_peers.is_empty()
     }
 
     pub fn size(&self) -> u64 {
@@ -140,12 +169,19 @@ impl Upload {
         let node = &self.node;
         let straggler_timeout =
             if self.size <= EARLY_BYTES { EARLY_STRAGGLER_TIMEOUT } else { LATE_STRAGGLER_TIMEOUT };
-        let is_quorum = |peers: &[Push]| {
-            let has_chunk = |id| id == node.id || peers.iter().any(|push| push.peer() == id);
-            node.member().is_some_and(|member| member.engine.status().membership.has_quorum(has_chunk))
+        // A queued peer can get the blob later, so no chunk has to wait for a stalled one in its place.
+        let is_quorum = |streams: &[Push]| {
+            let will_have_chunk = |id| {
+                id == node.id
+                    || self.queued_peers.contains(&id)
+                    || streams.iter().any(|push| push.peer() == id)
+            };
+            node.member().is_some_and(|member| member.engine.status().membership.has_quorum(will_have_chunk))
         };
-        self.peers =
-            Push::write_to_all(std::mem::take(&mut self.peers), chunk, straggler_timeout, is_quorum).await;
+        self.progress.set_waiting_for_peers(true);
+        self.streams =
+            Push::write_to_all(mem::take(&mut self.streams), chunk, straggler_timeout, is_quorum).await;
+        self.progress.set_waiting_for_peers(false);
         Ok(())
     }
 
@@ -154,7 +190,6 @@ impl Upload {
     pub async fn finish(self, hash: BlobHash) -> Result<(u64, BlobAcks), UploadError> {
         let node = self.node;
         let progress = self.progress;
-        let cluster_id = self.cluster_id;
         let engine = &node.member().expect("an upload runs on a member").engine;
         let status = engine.status();
         let term = status.term;
@@ -166,35 +201,26 @@ impl Upload {
             None => 0,
         };
         let request = AckRequest { term, collect, hash, size: self.size };
+        node.disk.allowance.record_arrival(hash.0, self.opened_at, Instant::now());
 
-        // Each peer finishes in a task of its own, so that peers slower than the quorum can continue after the
-        // client has its response.
-        let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
-        let streamed_to: BTreeSet<NodeId> = self.peers.iter().map(Push::peer).collect();
-        for push in self.peers {
-            let me = node.id;
-            pushes.spawn(async move { (push.peer(), push.finish(me, cluster_id, request).await) });
+        // The other peers can be sent the blob only once it is durable on this disk.
+        let mut unasked: BTreeSet<NodeId> = status.membership.members().filter(|id| *id != node.id).collect();
+        let mut confirmations = Confirmations::new(&node, self.cluster_id, request, &progress);
+        for push in self.streams {
+            unasked.remove(&push.peer());
+            confirmations.finish_stream(push);
         }
-        let retry_push = |peer: NodeId, node: Arc<Node>| {
-            let progress = progress.clone();
-            async move {
-                sleep(PUSH_RETRY_PAUSE).await;
-                (peer, Push::ensure_stored(node, cluster_id, peer, request, progress).await)
-            }
-        };
 
         let blobs = node.blobs.files.clone();
         let local = self.local.finish(hash, move || matches!(blobs.promise(&hash, collect), Ok(Some(_))));
         tokio::pin!(local);
 
-        let mut acks = BTreeSet::new();
-        let waiting_since = Instant::now();
         let mut is_stored_locally = false;
         loop {
-            if is_stored_locally && status.membership.has_quorum(|id| acks.contains(&id)) {
-                pushes.detach_all();
+            if is_stored_locally && status.membership.has_quorum(|id| confirmations.nodes.contains(&id)) {
+                let acks = confirmations.into_acks();
                 let acks = if engine.status().collect == Some(collect) {
-                    BlobAcks { term, collect, nodes: acks }
+                    acks
                 } else {
                     // A new `collect` entry has invalidated the acknowledgements. That happens every few seconds
                     // while buckets evict values from full disks. The bytes need not be resent.
@@ -213,33 +239,25 @@ impl Upload {
             tokio::select! {
                 stored = &mut local, if !is_stored_locally => {
                     match stored {
-                        Ok(is_promised) => acks.extend(is_promised.then_some(node.id)),
+                        Ok(is_promised) => confirmations.nodes.extend(is_promised.then_some(node.id)),
                         Err(BlobWriteError::Storage(storage::Error::Corrupt { .. })) => {
                             return Err(UploadError::HashMismatch { promised: hash });
                         }
                         Err(error) => return Err(error.into()),
                     }
                     is_stored_locally = true;
-                    for peer in status.membership.members().filter(|id| *id != node.id && !streamed_to.contains(id)) {
-                        pushes.spawn(retry_push(peer, node.clone()));
+                    progress.set_waiting_for_peers(true);
+                    for peer in mem::take(&mut unasked) {
+                        confirmations.ask(peer, Duration::ZERO);
                     }
                 }
-                Some(answer) = pushes.join_next(), if !pushes.is_empty() => {
-                    match answer {
-                        Ok((peer, true)) => drop(acks.insert(peer)),
-                        // The blob can be sent again only once it is durable on this disk.
-                        Ok((peer, false)) if is_stored_locally => drop(pushes.spawn(retry_push(peer, node.clone()))),
-                        Ok((peer, false)) => {
-                            pushes.spawn(async move {
-                                sleep(PUSH_RETRY_PAUSE).await;
-                                (peer, false)
-                            });
-                        }
-                        Err(_) => {}
-                    }
-                }
+                answer = confirmations.next() => match answer {
+                    PeerAnswer::Confirmed => {}
+                    PeerAnswer::Failed(peer) if is_stored_locally => confirmations.ask(peer, PUSH_RETRY_PAUSE),
+                    PeerAnswer::Failed(peer) => drop(unasked.insert(peer)),
+                    PeerAnswer::Stalled => return Err(UploadError::NoQuorum),
+                },
                 () = until_deposed(&node), if self.requires_leadership => return Err(UploadError::Deposed),
-                () = until_stalled(&progress, waiting_since) => return Err(UploadError::NoQuorum),
             }
         }
     }
@@ -259,11 +277,6 @@ async fn until_deposed(node: &Node) {
     let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
 }
 
-/// Returns once a wait for a quorum has seen no progress for `QUORUM_TIMEOUT`.
-async fn until_stalled(progress: &BlobProgress, waiting_since: Instant) {
-    sleep_until_postponed(|| progress.stalls_at(waiting_since, QUORUM_TIMEOUT)).await;
-}
-
 /// Gets a quorum to confirm a blob that is durable here, sending it to the peers that lack it.
 pub async fn confirm(
     node: &Arc<Node>,
@@ -277,37 +290,22 @@ pub async fn confirm(
     let collect = status.collect.ok_or(UploadError::Deposed)?;
     let request = AckRequest { term, collect, hash, size };
 
-    let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
+    let mut confirmations = Confirmations::new(node, *cluster_id, request, progress);
     for peer in status.membership.members().filter(|id| *id != node.id) {
-        let node = node.clone();
-        let cluster_id = *cluster_id;
-        let progress = progress.clone();
-        pushes.spawn(
-            async move { (peer, Push::ensure_stored(node, cluster_id, peer, request, progress).await) },
-        );
+        confirmations.ask(peer, Duration::ZERO);
     }
 
-    let mut acks = BTreeSet::new();
     let blobs = node.blobs.files.clone();
     if matches!(spawn_blocking(move || blobs.promise(&hash, collect)).await, Ok(Ok(Some(_)))) {
-        acks.insert(node.id);
+        confirmations.nodes.insert(node.id);
     }
 
-    let waiting_since = Instant::now();
-    while !status.membership.has_quorum(|id| acks.contains(&id)) {
-        let answer = tokio::select! {
-            answer = pushes.join_next() => answer,
-            () = until_stalled(progress, waiting_since) => None,
-        };
-        match answer {
-            Some(Ok((peer, true))) => drop(acks.insert(peer)),
-            Some(_) => {}
-            None => return Err(UploadError::NoQuorum),
+    while !status.membership.has_quorum(|id| confirmations.nodes.contains(&id)) {
+        if !confirmations.has_pushes() || matches!(confirmations.next().await, PeerAnswer::Stalled) {
+            return Err(UploadError::NoQuorum);
         }
     }
-
-    pushes.detach_all();
-    Ok(BlobAcks { term, collect, nodes: acks })
+    Ok(confirmations.into_acks())
 }
 
 /// Converts the failure of an upload, whose manifest was never proposed, to the error for the client.

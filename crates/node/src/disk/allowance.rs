@@ -17,7 +17,7 @@ use std::{
 };
 
 use replica::{
-    NewData, Operation,
+    NewData, Operation, Value,
     state::{TransactionWrite, bucket_of},
 };
 
@@ -30,6 +30,8 @@ const TINY_LEAVE_DIVISOR: u64 = 4;
 const READING_LAG: Duration = Duration::from_secs(2);
 /// Writes within this time share one item of `AllowanceState::recent`, which bounds its length.
 const SLOT: Duration = Duration::from_millis(100);
+/// How many slow blobs are remembered: those of all permits of three boards. An older one is charged in full.
+const SLOW_BLOBS_MAX: usize = 192;
 
 /// The buckets for which space is reserved, and how much.
 #[derive(Debug, Default)]
@@ -53,6 +55,10 @@ struct AllowanceState {
     left_bytes: Option<i64>,
     /// The times and sizes of recently accepted writes, oldest first.
     recent: VecDeque<(Instant, u64)>,
+    /// When the last measurement began.
+    measured_at: Option<Instant>,
+    /// The hashes of the latest blobs that took long to arrive, each with the time of its first byte.
+    slow_blobs: VecDeque<([u8; 32], Instant)>,
 }
 
 impl Allowance {
@@ -70,9 +76,20 @@ impl Allowance {
     pub fn measured(&self, bytes: i64, started_at: Instant) {
         let mut account = self.0.lock().unwrap();
         account.recent.retain(|(at, _)| started_at.saturating_duration_since(*at) < READING_LAG);
+        account.measured_at = Some(started_at);
         let unmeasured = account.recent.iter().map(|(_, bytes)| bytes).sum();
         let is_reserved = !account.reservation.buckets.is_empty();
         account.left_bytes = is_reserved.then_some(bytes.saturating_sub_unsigned(unmeasured));
+    }
+
+    /// Records that the last byte of a blob has arrived here. If the first arrived long ago, the measurements
+    /// have most of the blob. Charging all of it again would fail the uploads that end together with it.
+    pub fn record_arrival(&self, hash: [u8; 32], began_at: Instant, now: Instant) {
+        if now.saturating_duration_since(began_at) > READING_LAG {
+            let slow_blobs = &mut self.0.lock().unwrap().slow_blobs;
+            slow_blobs.truncate(SLOW_BLOBS_MAX - 1);
+            slow_blobs.push_front((hash, began_at));
+        }
     }
 
     /// Returns the remaining allowance: negative once it is overdrawn, and `None` if other keys are not
@@ -92,6 +109,9 @@ impl Allowance {
             |key: &[u8], size: u64| if account.is_other_key(key) { key.len() as u64 + size } else { 0 };
         let bytes = match operation.spec().new_data {
             NewData::None | NewData::Rewrite => 0,
+            NewData::Value { key, value: Value::Blob { hash, size } } => {
+                added_bytes(key, account.unmeasured_bytes(&hash, size, now))
+            }
             NewData::Value { key, value } => added_bytes(key, value.size()),
             // The node that reads the source of a copy accounts for its value.
             NewData::Key(key) => added_bytes(key, 0),
@@ -102,7 +122,8 @@ impl Allowance {
                 });
                 sizes.sum()
             }
-            NewData::Part { upload, size, .. } => {
+            NewData::Part { upload, hash, size } => {
+                let size = account.unmeasured_bytes(&hash, size, now);
                 // An upload that has just begun may be a camera's or not, so it is counted and not refused.
                 if !account.reservation.other_uploads.contains(&upload) {
                     account.charge(size, now);
@@ -127,6 +148,17 @@ impl AllowanceState {
     /// Returns whether `key` is outside the buckets with `delete-oldest`.
     fn is_other_key(&self, key: &[u8]) -> bool {
         bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
+    }
+
+    /// Estimates how much of a blob the last measurement lacks, as if the blob had arrived at an even rate. It
+    /// never makes a file count as tiny.
+    fn unmeasured_bytes(&self, hash: &[u8; 32], size: u64, now: Instant) -> u64 {
+        let began_at = self.slow_blobs.iter().find(|(slow, _)| slow == hash).map(|(_, began_at)| *began_at);
+        let Some((began_at, measured_at)) = began_at.zip(self.measured_at) else { return size };
+
+        let unmeasured_time = now.saturating_duration_since(measured_at) + READING_LAG;
+        let share = unmeasured_time.div_duration_f64(now.saturating_duration_since(began_at));
+        ((size as f64 * share) as u64).max(TINY_MAX_BYTES + 1).min(size)
     }
 
     /// Charges a write of `bytes` unless the allowance is overdrawn, and returns whether the write is
@@ -169,7 +201,7 @@ impl AllowanceState {
 
 #[cfg(test)]
 mod tests {
-    use replica::{Condition, Key, Metadata, Value, WallTime, state::Transaction};
+    use replica::{Condition, Key, Metadata, WallTime, state::Transaction};
 
     use replica::state::UploadChange;
 
@@ -283,5 +315,26 @@ mod tests {
         assert_eq!(allowance.left_bytes(), Some(-2_000));
         allowance.measured(10_000, now + READING_LAG);
         assert_eq!(allowance.left_bytes(), Some(10_000));
+    }
+
+    #[test]
+    fn a_slow_blob_is_charged_only_with_what_the_measurement_lacks() {
+        let allowance = with_left(0);
+        let began_at = Instant::now();
+        let now = began_at + 10 * READING_LAG;
+        let size = 100_000;
+        let part = |hash| {
+            let at = WallTime::default();
+            Operation::Upload(UploadChange::Part { upload: 7, number: 1, hash, size, md5: [0; 16], at })
+        };
+        allowance.measured(200_000, now);
+        for number in 0..=SLOW_BLOBS_MAX {
+            allowance.record_arrival([number as u8; 32], began_at, now);
+        }
+
+        assert!(allowance.admits(&part([1; 32]), now));
+        assert_eq!(allowance.left_bytes(), Some(190_000));
+        assert!(allowance.admits(&part([0; 32]), now));
+        assert_eq!(allowance.left_bytes(), Some(90_000), "the oldest blob is forgotten");
     }
 }

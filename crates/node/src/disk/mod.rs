@@ -5,6 +5,7 @@
 //! The *spare bytes* are the free bytes minus the low mark, and may be negative.
 
 pub mod allowance;
+pub mod announced;
 mod compaction;
 mod forecast;
 mod headroom;
@@ -27,7 +28,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::{allowance::Allowance, forecast::Forecast, headroom::Headroom, transfers::Transfers};
+use self::{
+    allowance::Allowance, announced::Announcements, forecast::Forecast, headroom::Headroom,
+    transfers::Transfers,
+};
 
 pub use compaction::compact_tables;
 pub use usage::measure_usage;
@@ -99,6 +103,7 @@ pub struct Disk {
     pub shared_bytes: AtomicI64,
     pub headroom: Headroom,
     pub allowance: Arc<Allowance>,
+    pub announcements: Announcements,
     pub transfers: Transfers,
     pub findings: Mutex<Findings>,
     capacity_requested_at: Mutex<Option<Instant>>,
@@ -126,6 +131,7 @@ impl Disk {
             shared_bytes: AtomicI64::new(0),
             headroom: Headroom::default(),
             allowance: Arc::default(),
+            announcements: Announcements::default(),
             capacity_requested_at: Mutex::default(),
             transfers: Transfers::default(),
             findings: Mutex::default(),

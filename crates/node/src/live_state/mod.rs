@@ -9,6 +9,7 @@ pub mod damage;
 pub mod feature_level;
 pub mod last_backup;
 pub mod last_used;
+pub mod leader_contact;
 pub mod lost_blob;
 pub mod relay;
 pub mod relay_stream;

@@ -8,12 +8,15 @@ pub mod dirty_shards;
 pub mod downlink;
 mod full_reads;
 pub mod inventory;
+pub mod progress;
 pub mod push_links;
+pub mod push_queue;
 mod reader;
 mod refill;
 mod serve;
 mod sources;
 mod uncollected;
+pub mod upload_permits;
 mod writer;
 
 use std::{
@@ -26,14 +29,11 @@ use std::{
 
 use raft::NodeId;
 use storage::{BlobHash, Blobs};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::Instant,
-};
+use tokio::{sync::Semaphore, time::Instant};
 
 use self::{
-    downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks, refill::Refill,
-    sources::FetchSources,
+    downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks,
+    push_queue::PushQueue, refill::Refill, sources::FetchSources, upload_permits::UploadPermits,
 };
 use crate::events;
 
@@ -43,31 +43,24 @@ pub use writer::{BlobWriteError, BlobWriter};
 
 /// Largest chunk on the wire and in a queue.
 pub const CHUNK_BYTES: usize = 256 << 10;
-/// Chunks queued between the two sides of one transfer.
-pub(crate) const CHUNKS_QUEUED: usize = 4;
 /// Limit on the lost blobs that are listed; there may be more.
 const LOST_MAX: usize = 64;
-/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a
-/// slow card continue after the quorum has confirmed; without a limit they would fill the memory of both
-/// nodes.
-const PUSHES_PER_UPLOAD: usize = 2;
+/// Limit on the plain gRPC uploads that wait until their login is confirmed. Nobody reads their bytes meanwhile,
+/// so many more would use up the window of their connection.
+const WAITING_UPLOADS_MAX: usize = 8;
 
 pub struct LocalBlobs {
     pub files: Blobs,
     pub inventory: Arc<Inventory>,
     pub sources: Mutex<FetchSources>,
-    /// One permit for each upload allowed at a time.
-    pub uploads: Arc<Semaphore>,
-    /// As many permits again, for plain gRPC uploads that wait until their login is confirmed.
+    pub uploads: UploadPermits,
+    /// The permits for `WAITING_UPLOADS_MAX`.
     pub waiting_uploads: Arc<Semaphore>,
     /// Idle connections to peers, kept for sending the next blobs.
     pub links: Arc<PushLinks>,
     pub downlink: Downlink,
     full_reads: FullReads,
-    uploads_max: usize,
-    pushes_max: usize,
-    /// For each peer, `pushes_max` permits to send it a blob.
-    pushes: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
+    pushes: Mutex<BTreeMap<NodeId, Arc<PushQueue>>>,
     refill: Mutex<Refill>,
     damaged: AtomicU64,
     complete_through: AtomicU64,
@@ -80,13 +73,11 @@ impl LocalBlobs {
             files,
             inventory: Arc::default(),
             sources: Mutex::default(),
-            uploads: Arc::new(Semaphore::new(uploads_max)),
-            waiting_uploads: Arc::new(Semaphore::new(uploads_max)),
+            uploads: UploadPermits::new(uploads_max),
+            waiting_uploads: Arc::new(Semaphore::new(WAITING_UPLOADS_MAX)),
             links: Arc::default(),
             downlink: Downlink::default(),
             full_reads: FullReads::default(),
-            uploads_max,
-            pushes_max: PUSHES_PER_UPLOAD * uploads_max,
             pushes: Mutex::default(),
             refill: Mutex::default(),
             damaged: AtomicU64::new(0),
@@ -95,16 +86,18 @@ impl LocalBlobs {
         }
     }
 
-    /// A permit to send one more blob to this peer, unless too many are in transfer.
-    pub fn permit_to_push(&self, peer: NodeId) -> Option<OwnedSemaphorePermit> {
-        let mut pushes = self.pushes.lock().unwrap();
-        let permits = pushes.entry(peer).or_insert_with(|| Arc::new(Semaphore::new(self.pushes_max)));
-        permits.clone().try_acquire_owned().ok()
+    pub fn pushes_to(&self, peer: NodeId) -> Arc<PushQueue> {
+        self.pushes.lock().unwrap().entry(peer).or_default().clone()
+    }
+
+    /// The bytes that the peers have taken from this node's pushes, since the start of the process.
+    pub fn pushed_bytes(&self) -> u64 {
+        self.pushes.lock().unwrap().values().map(|queue| queue.delivered.bytes()).sum()
     }
 
     /// Whether a blob is being uploaded to this node.
     pub fn is_receiving(&self) -> bool {
-        self.uploads.available_permits() < self.uploads_max
+        self.uploads.is_any_held()
     }
 
     /// Records that this disk's copy of a blob is damaged. The fetcher then fetches another copy. Blocks on

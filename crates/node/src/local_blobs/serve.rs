@@ -25,13 +25,15 @@ use storage::{BlobHash, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::{
-    CHUNKS_QUEUED, LocalBlobs,
+    LocalBlobs,
     full_reads::FullReadResult,
     reader::{BlobFile, VerifyingReader, damaged},
 };
 
-/// A whole blob that fits into the queue anyway is verified in memory, and needs no checksums.
-const READ_ONCE_MAX_BYTES: u64 = CHUNKS_QUEUED as u64 * storage::BLOB_BLOCK_BYTES;
+/// How many chunks are read ahead of the receiver.
+const CHUNKS_QUEUED: usize = 2;
+/// A whole blob of up to this size is verified in memory, and needs no checksums.
+const READ_ONCE_MAX_BYTES: u64 = 4 * storage::BLOB_BLOCK_BYTES;
 /// The largest blob that is verified before a whole download begins. With a larger one, clients would time
 /// out while they wait for the first byte.
 const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;

@@ -1,27 +1,35 @@
 //! Writes a blob to this disk, chunk by chunk. The result is a durable file or nothing.
 //!
-//! The writer's thread starts only when the blob is complete or has outgrown [`DEFERRED_MAX_BYTES`]. So a
-//! usual picture costs one switch to that thread instead of one for each chunk, and a slow camera occupies no
-//! thread.
+//! A thread is occupied only while the disk works, and never while the next chunk is on its way. One batch of
+//! chunks is written while the next arrives. The first batch waits until the blob is complete or has outgrown
+//! [`DEFERRED_MAX_BYTES`], so a usual picture costs one switch to a thread instead of one for each chunk.
 
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 use bytes::Bytes;
 use storage::{BlobHash, Blobs};
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::{
+    runtime,
+    task::{JoinHandle, spawn_blocking},
+};
 
-use super::{CHUNK_BYTES, CHUNKS_QUEUED, LocalBlobs, inventory::Inventory};
+use super::{CHUNK_BYTES, LocalBlobs, inventory::Inventory};
 use crate::fatal::FatalErrors;
 
 const DEFERRED_MAX_BYTES: usize = 2 * CHUNK_BYTES;
+/// The most chunks that wait for their batch. A small chunk may keep a much larger buffer alive.
+const BATCH_MAX_CHUNKS: usize = 16;
 
-/// Writes one blob. If it is dropped without `finish`, it leaves nothing behind.
+/// Writes one blob. If it is dropped without `finish`, it leaves nothing behind. After an error it can only be
+/// dropped.
 pub struct BlobWriter {
-    steps: mpsc::Sender<WriteStep>,
-    bytes: usize,
-    /// The data that the thread needs; `None` once it has started.
-    deferred: Option<WriterThread>,
-    thread: Option<JoinHandle<Result<Option<bool>, storage::Error>>>,
+    blobs: Blobs,
+    inventory: Arc<Inventory>,
+    fatal: FatalErrors,
+    /// The chunks of the next batch.
+    batch: Vec<Bytes>,
+    /// The task of the previous batch, which returns the file; `None` before the first batch.
+    previous: Option<JoinHandle<Result<storage::BlobWriter, storage::Error>>>,
 }
 
 /// Why a blob was not stored.
@@ -34,37 +42,25 @@ pub enum BlobWriteError {
     Lost,
 }
 
-enum WriteStep {
-    Chunk(Bytes),
-    /// The arguments of `BlobWriter::finish`: the expected hash, and `promise`.
-    Finish(BlobHash, Box<dyn FnOnce() -> bool + Send>),
-}
-
-struct WriterThread {
-    blobs: Blobs,
-    inventory: Arc<Inventory>,
-    fatal: FatalErrors,
-    queue: mpsc::Receiver<WriteStep>,
-}
-
 impl BlobWriter {
     pub fn open(local_blobs: &LocalBlobs, fatal: &FatalErrors) -> BlobWriter {
-        let (steps, queue) = mpsc::channel(CHUNKS_QUEUED);
-        let writer = WriterThread {
+        BlobWriter {
             blobs: local_blobs.files.clone(),
             inventory: local_blobs.inventory.clone(),
             fatal: fatal.clone(),
-            queue,
-        };
-        BlobWriter { steps, bytes: 0, deferred: Some(writer), thread: None }
+            batch: Vec::new(),
+            previous: None,
+        }
     }
 
     /// Queues a chunk. Waits while the disk cannot keep up.
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), BlobWriteError> {
-        self.bytes = self.bytes.saturating_add(chunk.len());
-        self.send(WriteStep::Chunk(chunk)).await?;
-        if self.bytes > DEFERRED_MAX_BYTES {
-            self.start();
+        self.batch.push(chunk);
+        let batch_bytes: usize = self.batch.iter().map(Bytes::len).sum();
+        let min_bytes = if self.previous.is_some() { CHUNK_BYTES } else { DEFERRED_MAX_BYTES + 1 };
+        if batch_bytes >= min_bytes || self.batch.len() >= BATCH_MAX_CHUNKS {
+            let file = self.take_file().await?;
+            self.previous = Some(self.write_batch(file, Ok));
         }
         Ok(())
     }
@@ -76,63 +72,64 @@ impl BlobWriter {
         hash: BlobHash,
         promise: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<bool, BlobWriteError> {
-        self.send(WriteStep::Finish(hash, Box::new(promise))).await?;
-        self.start();
-        self.join().await
+        let file = self.take_file().await?;
+        let inventory = self.inventory.clone();
+        let last = self.write_batch(file, move |file| {
+            file.finish_as(&hash)?;
+            inventory.arrived(hash);
+            Ok(promise())
+        });
+        Ok(last.await.map_err(|_| BlobWriteError::Lost)??)
     }
 
-    /// Queues a step, or returns the thread's error if it has ended.
-    async fn send(&mut self, step: WriteStep) -> Result<(), BlobWriteError> {
-        // Only the thread can make room in a full queue.
-        if self.steps.capacity() == 0 {
-            self.start();
-        }
-        match self.steps.send(step).await {
-            Ok(()) => Ok(()),
-            Err(_) => Err(self.join().await.err().unwrap_or(BlobWriteError::Lost)),
-        }
+    /// Waits for the previous batch, and returns the file; `None` if there is none yet.
+    async fn take_file(&mut self) -> Result<Option<storage::BlobWriter>, BlobWriteError> {
+        // The task stays in its field meanwhile, so that `drop` finds it if this wait is cancelled.
+        let Some(previous) = &mut self.previous else { return Ok(None) };
+        let result = previous.await;
+        self.previous = None;
+        Ok(Some(result.map_err(|_| BlobWriteError::Lost)??))
     }
 
-    /// Starts the thread, unless it has started already.
-    fn start(&mut self) {
-        if let Some(WriterThread { blobs, inventory, fatal, queue }) = self.deferred.take() {
-            self.thread = Some(tokio::task::spawn_blocking(move || {
-                write(&blobs, &inventory, queue).inspect_err(|error| fatal.report_blob_error(error))
-            }));
-        }
-    }
+    /// Starts a task that appends the batch to `file`, or to a new one, and passes that to `then`.
+    fn write_batch<T: Send + 'static>(
+        &mut self,
+        file: Option<storage::BlobWriter>,
+        then: impl FnOnce(storage::BlobWriter) -> Result<T, storage::Error> + Send + 'static,
+    ) -> JoinHandle<Result<T, storage::Error>> {
+        let batch = mem::take(&mut self.batch);
+        let blobs = self.blobs.clone();
+        let write = move || {
+            let mut file = file.map_or_else(|| blobs.create(), Ok)?;
+            for chunk in batch {
+                file.write(&chunk)?;
+            }
+            then(file)
+        };
 
-    /// Waits for the thread, and returns the result of `promise`.
-    async fn join(&mut self) -> Result<bool, BlobWriteError> {
-        let join_result = self.thread.take().ok_or(BlobWriteError::Lost)?.await;
-        join_result.map_err(|_| BlobWriteError::Lost)??.ok_or(BlobWriteError::Lost)
+        let fatal = self.fatal.clone();
+        spawn_blocking(move || write().inspect_err(|error| fatal.report_blob_error(error)))
     }
 }
 
-/// Executes the queued steps on the writer's thread. Returns the result of `promise`, or `None` if the writer
-/// was dropped without `finish`.
-fn write(
-    blobs: &Blobs,
-    inventory: &Inventory,
-    mut queue: mpsc::Receiver<WriteStep>,
-) -> Result<Option<bool>, storage::Error> {
-    let mut writer = blobs.create()?;
-    while let Some(step) = queue.blocking_recv() {
-        match step {
-            WriteStep::Chunk(bytes) => writer.write(&bytes)?,
-            WriteStep::Finish(hash, promise) => {
-                writer.finish_as(&hash)?;
-                inventory.arrived(hash);
-                return Ok(Some(promise()));
-            }
+impl Drop for BlobWriter {
+    fn drop(&mut self) {
+        // Dropping the file deletes it, which blocks on the disk.
+        if let (Some(previous), Ok(runtime)) = (self.previous.take(), runtime::Handle::try_current()) {
+            runtime.spawn(async move {
+                let file = previous.await;
+                spawn_blocking(move || drop(file));
+            });
         }
     }
-    Ok(None)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tempfile::TempDir;
+    use tokio::time::{sleep, timeout};
 
     use super::*;
 
@@ -152,12 +149,13 @@ mod tests {
             (0, 0, false),
             (2, CHUNK_BYTES, false),
             (3, CHUNK_BYTES, true),
-            (CHUNKS_QUEUED, 1, false),
-            (CHUNKS_QUEUED + 1, 1, true),
+            (BATCH_MAX_CHUNKS - 1, 1, false),
+            (BATCH_MAX_CHUNKS, 1, true),
+            (8, CHUNK_BYTES - 1, true),
         ];
         for (chunks, chunk_bytes, is_started) in cases {
             let (writer, blobs, _dir) = writer_with(chunks, chunk_bytes).await;
-            assert_eq!(writer.thread.is_some(), is_started, "{chunks} chunks of {chunk_bytes} bytes");
+            assert_eq!(writer.previous.is_some(), is_started, "{chunks} chunks of {chunk_bytes} bytes");
             let size = chunks * chunk_bytes;
             let hash = BlobHash(blake3::hash(&vec![7; size]).into());
             let is_durable = move || blobs.has(&hash).unwrap() == Some(size as u64);
@@ -174,5 +172,23 @@ mod tests {
             "{finished:?}"
         );
         assert_eq!(blobs.list().unwrap(), []);
+    }
+
+    #[test]
+    fn a_writer_that_waits_for_its_sender_holds_no_thread_and_leaves_no_file() {
+        let runtime = runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
+        let story = async {
+            let (waiting, _, dir) = writer_with(4, CHUNK_BYTES).await;
+            let (other, _, _other_dir) = writer_with(1, 1).await;
+            assert!(other.finish(BlobHash(blake3::hash(&[7]).into()), || true).await.unwrap());
+
+            let temporary_files = || dir.path().join("tmp").read_dir().unwrap().count();
+            assert_eq!(temporary_files(), 1);
+            drop(waiting);
+            while temporary_files() > 0 {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        runtime.unwrap().block_on(async { timeout(Duration::from_secs(120), story).await }).unwrap();
     }
 }

@@ -1,5 +1,6 @@
 //! What all connections share: binding, accepting, limits, timeouts, and streamed responses.
 
+mod address_queues;
 mod limits;
 pub mod socket;
 pub mod staggered;
@@ -20,6 +21,7 @@ use tokio::{
     time::sleep,
 };
 
+pub use address_queues::AddressQueues;
 pub use limits::{ConnectionLimits, ConnectionPermit};
 
 /// Pause after a failed accept, for example for lack of file descriptors.

@@ -4,6 +4,7 @@
 //! of this node and of its peers as they arrive, so memory use does not grow with their size.
 
 use std::{
+    net::IpAddr,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -16,17 +17,14 @@ use replica::{
     state::{BlobRef, SHARED_MIN_BYTES},
 };
 use storage::{BlobHash, BlobHold};
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 use super::threshold::BLOB_THRESHOLD_BYTES;
 use crate::{
     Error, Node,
     blobs::{BlobProgress, Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
-    local_blobs::CHUNK_BYTES,
+    local_blobs::{CHUNK_BYTES, upload_permits::UploadPermit},
     requests::{confirm_login, confirm_login_until, member, refused, try_permit},
     retention::SizeLimit,
     security::current_login,
@@ -38,6 +36,8 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A value that is being received. Call `write` with its bytes, and then `finish` or `finish_with`.
 pub struct IncomingValue {
     node: Arc<Node>,
+    /// The client's address; `None` on the node's own socket.
+    from: Option<IpAddr>,
     limit: SizeLimit,
     received_bytes: u64,
     /// The MD5 of the bytes so far; `None` for a direct client, which sends a BLAKE3 hash instead.
@@ -48,7 +48,7 @@ pub struct IncomingValue {
     blob_upload: Option<Upload>,
     progress: BlobProgress,
     /// One of the permits that limit this node's concurrent uploads.
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<UploadPermit>,
     is_always_blob: bool,
     sender: Sender,
 }
@@ -72,7 +72,7 @@ pub struct ReceivedValue {
     /// Present if the value is a blob; the write that refers to it needs this.
     pub blob: Option<ConfirmedBlob>,
     /// A direct client's upload permit, which is kept until its write is done.
-    _permit: Option<OwnedSemaphorePermit>,
+    _permit: Option<UploadPermit>,
 }
 
 impl ReceivedValue {
@@ -129,9 +129,10 @@ impl ConfirmedBlob {
 
 impl IncomingValue {
     /// Begins the upload of a client that cannot repeat it. It waits for a permit once the value is a blob.
-    pub fn new(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
+    pub fn new(node: &Arc<Node>, from: Option<IpAddr>, limit: SizeLimit) -> IncomingValue {
         IncomingValue {
             node: node.clone(),
+            from,
             limit,
             received_bytes: 0,
             md5: Some(Md5::new()),
@@ -146,8 +147,12 @@ impl IncomingValue {
 
     /// Begins the upload of a direct client, which retries by itself. The upload does not wait for a permit
     /// or for disk space, and fails when this node stops leading.
-    pub fn at_leader(node: &Arc<Node>, limit: SizeLimit) -> Result<IncomingValue, Error> {
-        let permit = try_permit(&node.blobs.uploads, "uploads")?;
+    pub fn at_leader(
+        node: &Arc<Node>,
+        from: Option<IpAddr>,
+        limit: SizeLimit,
+    ) -> Result<IncomingValue, Error> {
+        let permit = node.blobs.uploads.try_acquire(from).ok_or_else(too_many_uploads)?;
         if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
             return Err(refused(node, Failure::NoSpace));
         }
@@ -156,7 +161,7 @@ impl IncomingValue {
             md5: None,
             sender: Sender::Direct,
             permit: Some(permit),
-            ..IncomingValue::new(node, limit)
+            ..IncomingValue::new(node, from, limit)
         })
     }
 
@@ -164,19 +169,24 @@ impl IncomingValue {
     /// because many waiting streams would use up the window of their connection.
     pub fn for_plain_client(
         node: &Arc<Node>,
+        from: Option<IpAddr>,
         limit: SizeLimit,
         deadline: Option<Instant>,
     ) -> Result<IncomingValue, Error> {
         Ok(IncomingValue {
             sender: Sender::Plain { deadline },
-            permit: Some(try_permit(&node.blobs.uploads, "uploads")?),
-            ..IncomingValue::new(node, limit)
+            permit: Some(node.blobs.uploads.try_acquire(from).ok_or_else(too_many_uploads)?),
+            ..IncomingValue::new(node, from, limit)
         })
     }
 
     /// Counts the bytes that reach the peers in `progress`. Call it before the first `write`.
     pub fn report_to(&mut self, progress: BlobProgress) {
         self.progress = progress;
+    }
+
+    pub fn progress(&self) -> &BlobProgress {
+        &self.progress
     }
 
     /// Returns the number of bytes received so far.
@@ -189,8 +199,8 @@ impl IncomingValue {
     }
 
     /// Begins one part of a multipart upload. A part becomes a blob, however small it is.
-    pub fn for_part(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
-        IncomingValue { is_always_blob: true, ..IncomingValue::new(node, limit) }
+    pub fn for_part(node: &Arc<Node>, from: Option<IpAddr>, limit: SizeLimit) -> IncomingValue {
+        IncomingValue { is_always_blob: true, ..IncomingValue::new(node, from, limit) }
     }
 
     /// Appends bytes of any length to the value. Waits while the disks cannot keep up.
@@ -204,10 +214,8 @@ impl IncomingValue {
 
         while !bytes.is_empty() {
             // gRPC's chunks have a good size already, so they are not copied.
-            if self.is_at_leader()
-                && let Some(upload) = &mut self.blob_upload
-            {
-                return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
+            if self.is_at_leader() && self.blob_upload.is_some() {
+                return self.write_chunk(bytes).await;
             }
 
             let capacity = if self.blob_upload.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
@@ -233,12 +241,8 @@ impl IncomingValue {
     /// Begins the transfer to the disks, unless it has begun.
     async fn open(&mut self) -> Result<(), Error> {
         if self.permit.is_none() {
-            let permit = self.node.blobs.uploads.clone().acquire_owned();
-            let Ok(Ok(permit)) = timeout(PERMIT_TIMEOUT, permit).await else {
-                let message = "too many uploads are in progress; try again";
-                return Err(not_executed(Reason::Overloaded, message));
-            };
-            self.permit = Some(permit);
+            let permit = timeout(PERMIT_TIMEOUT, self.node.blobs.uploads.acquire(self.from)).await;
+            self.permit = Some(permit.map_err(|_| too_many_uploads())?);
         }
 
         if self.blob_upload.is_none() {
@@ -268,7 +272,8 @@ impl IncomingValue {
                 let _waiting = try_permit(&self.node.blobs.waiting_uploads, "uploads")?;
                 self.permit = None;
                 confirm_login_until(&self.node, deadline).await?;
-                self.permit = Some(try_permit(&self.node.blobs.uploads, "uploads")?);
+                self.permit =
+                    Some(self.node.blobs.uploads.try_acquire(self.from).ok_or_else(too_many_uploads)?);
                 Ok(())
             }
         }
@@ -276,9 +281,20 @@ impl IncomingValue {
 
     async fn flush_buffer(&mut self) -> Result<(), Error> {
         self.open().await?;
-        let upload = self.blob_upload.as_mut().expect("opened above");
         let chunk = self.buffer.split().freeze();
-        upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
+        self.write_chunk(chunk).await
+    }
+
+    /// Passes a chunk to the open transfer.
+    async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), Error> {
+        let upload = self.blob_upload.as_mut().expect("the caller has opened it");
+        upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))?;
+
+        // The fullest disk may be that of a queued peer, and then no measurement shows these bytes.
+        if !upload.has_queued_peers() {
+            self.limit.record_written(upload.size());
+        }
+        Ok(())
     }
 
     /// Ends the value. For a blob, waits until a quorum holds it or the leader changes.
@@ -321,4 +337,8 @@ impl IncomingValue {
         let blob = ConfirmedBlob { hash, size, acks, progress: self.progress, _hold: hold };
         Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }
+}
+
+fn too_many_uploads() -> Error {
+    not_executed(Reason::Overloaded, "too many uploads are in progress; try again")
 }

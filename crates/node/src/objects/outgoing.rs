@@ -19,7 +19,8 @@ use crate::{
     requests::read_state,
 };
 
-const CHUNKS_QUEUED: usize = 2;
+/// The source reads ahead by itself, and each further chunk costs its memory for every slow viewer.
+const CHUNKS_QUEUED: usize = 1;
 
 /// The chunks of a value, in order. An error ends the stream; without one, all bytes arrive, and are those
 /// that were stored.

@@ -8,10 +8,13 @@
 use dial::PROGRESS_MIN_BYTES;
 use proto::v1 as wire;
 use raft::{Append, Envelope, Message, NodeId};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::Status;
 
-use crate::{Node, convert::message_from_wire, error::malformed, net::traffic::Incoming};
+use crate::{
+    Node, convert::message_from_wire, error::malformed, live_state::leader_contact::LeaderContact,
+    net::traffic::Incoming,
+};
 
 /// Hands a peer's messages to the engine until the stream ends.
 pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFrame>) -> Result<(), Status> {
@@ -42,6 +45,13 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
         seen_bytes = frames.traffic.bytes();
         if !messages.is_empty() {
             node.book.record_contact(from);
+            if let Some(Envelope { term, message: Message::Append(append), .. }) = &heartbeat
+                && messages.iter().any(|envelope| matches!(envelope.message, Message::Append(_)))
+            {
+                let contact =
+                    LeaderContact { leader: from, term: *term, at: Instant::now(), commit: append.commit };
+                node.last_append.record(contact);
+            }
             member.engine.inbox().deliver(messages);
         }
     }

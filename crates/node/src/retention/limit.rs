@@ -1,5 +1,6 @@
 //! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete
-//! pictures. The same goes for one that would take the working space of those buckets (`disk::allowance`).
+//! pictures. The same goes for one that would take the working space of those buckets (`disk::allowance`),
+//! or that does not fit beside the running uploads (`disk::announced`).
 //!
 //! The bucket's size is checked again when the write is applied; that is the only check for small values.
 
@@ -11,15 +12,19 @@ use replica::{
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
 
-use super::{account::StoredBytes, space::margin};
+use super::{
+    account::StoredBytes,
+    space::{margin, working_bytes},
+};
 use crate::{
     Error, Node,
-    error::{exceeds_bucket, not_executed, rejected},
+    disk::announced::{Announcement, UploadTarget},
+    error::{exceeds_bucket, not_executed, rejected, space_announced},
     requests::{read_state, refused},
 };
 
 /// The maximum size of an incoming value.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct SizeLimit {
     rules: BucketRules,
     /// The size of the other parts of the same multipart upload.
@@ -29,6 +34,8 @@ pub struct SizeLimit {
     replaced_bytes: u64,
     /// The rest of `disk::allowance` when the value began to arrive; `None` if no allowance applies.
     allowed_bytes: Option<i64>,
+    /// Keeps later uploads from counting on the space for this value; `None` if no space is kept for it.
+    announcement: Option<Announcement>,
 }
 
 impl SizeLimit {
@@ -91,6 +98,7 @@ impl SizeLimit {
         part: Option<(u64, u16)>,
         announced: Option<u64>,
     ) -> Result<SizeLimit, Error> {
+        let target = UploadTarget { key: key.to_vec(), part };
         let key = key.to_vec();
         let mut limit = read_state(node, move |state| {
             let mut limit = SizeLimit { rules: state::rules_of(state, &key)?, ..SizeLimit::default() };
@@ -109,12 +117,45 @@ impl SizeLimit {
             limit.allowed_bytes = node.disk.allowance.left_bytes();
         }
 
-        if let Some(size) = announced {
-            limit.check(size)?;
-            check_disk(node, size).await?;
-            limit.check_allowance(node, size)?;
+        let Some(size) = announced else { return Ok(limit) };
+        limit.check(size)?;
+        let disk_room = DiskRoom::measure(node, size).await?;
+        disk_room.check(size)?;
+        limit.check_allowance(node, size)?;
+
+        // A bucket that evicts makes its own room. And a value that cannot fit even alone must not keep others out.
+        if limit.rules.when_full != WhenFull::DeleteOldest && size <= disk_room.bytes {
+            limit.announce(node, target, size, disk_room.bytes)?;
         }
         Ok(limit)
+    }
+
+    /// Counts the value among the running uploads, or fails if it does not fit beside them. Small values pass,
+    /// as in [`SizeLimit::check_allowance`].
+    fn announce(
+        &mut self,
+        node: &Node,
+        target: UploadTarget,
+        size: u64,
+        disk_bytes: u64,
+    ) -> Result<(), Error> {
+        if size <= INLINE_VALUE_MAX_BYTES as u64 {
+            return Ok(());
+        }
+
+        let allowed_bytes = self.allowed_bytes.map_or(u64::MAX, |bytes| bytes.max(0).cast_unsigned());
+        let room_bytes = disk_bytes.min(allowed_bytes);
+        let announcement =
+            node.disk.announcements.admit(target, size, room_bytes, margin_max_bytes(node), Instant::now());
+        self.announcement = Some(announcement.ok_or_else(space_announced)?);
+        Ok(())
+    }
+
+    /// Records that the first `bytes` of the value are on the disks, whose measurements will soon show them.
+    pub fn record_written(&self, bytes: u64) {
+        if let Some(announcement) = &self.announcement {
+            announcement.record_written(bytes, Instant::now());
+        }
     }
 
     /// Fails if the `bytes` received so far exceed the allowance. Small values pass: the leader checks them
@@ -147,43 +188,66 @@ impl SizeLimit {
     }
 }
 
+/// Returns the largest margin that running uploads need: the most that one write is charged to the allowance.
+fn margin_max_bytes(node: &Node) -> u64 {
+    working_bytes(node.disk.space.borrow().low_mark_bytes)
+}
+
 /// Returns the error for an exceeded allowance, or for a full disk if this disk is full as well.
 fn allowance_error(node: &Node) -> Error {
     refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
 
-/// Fails if buckets would delete pictures for a value that does not fit on this disk even then.
-async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
-    let spare_bytes = node.disk.space.borrow().spare_bytes();
-    if spare_bytes.saturating_sub_unsigned(size) >= 0 {
-        return Ok(());
-    }
-
-    let (buckets, trashes) =
-        read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
-    let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
-    let held_bytes =
-        StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
-    let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
-    let spare_bytes = spare_bytes.saturating_add_unsigned(node.disk.uncollected_bytes());
-    if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
-        return Ok(());
-    }
-
-    let message = format!(
-        "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; nothing was \
-         deleted for it"
-    );
-    Err(not_executed(Reason::NoRoom, message))
+/// How much this disk can take, if buckets and trashes delete all that they may.
+struct DiskRoom {
+    bytes: u64,
+    /// Whether they may delete anything.
+    can_evict: bool,
 }
 
-/// Returns whether `size` fits into the spare space plus the deletable bytes. `protected_bytes` are never
-/// evicted.
-///
-/// A value of up to `protected_bytes` always passes: the buckets once held twice that, and the space of their
-/// deleted files may not be free yet.
-fn fits(size: u64, spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> bool {
-    size <= (held_bytes - protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
+impl DiskRoom {
+    /// Measures the room for a value of `size` bytes. Reads no buckets if the spare space alone is enough for it
+    /// and for the running uploads.
+    async fn measure(node: &Node, size: u64) -> Result<DiskRoom, Error> {
+        let spare_bytes = node.disk.space.borrow().spare_bytes();
+        let running_bytes = node.disk.announcements.unmeasured_bytes(Instant::now()) + margin_max_bytes(node);
+        let wanted_bytes = size.saturating_add(running_bytes);
+        if spare_bytes.saturating_sub_unsigned(wanted_bytes) >= 0 {
+            return Ok(DiskRoom::new(spare_bytes, 0, 0));
+        }
+
+        let (buckets, trashes) =
+            read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
+        let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
+        let held_bytes =
+            StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
+
+        let spare_bytes = spare_bytes.saturating_add_unsigned(node.disk.uncollected_bytes());
+        Ok(DiskRoom::new(spare_bytes, held_bytes, node.disk.protected_bytes.load(Ordering::Relaxed)))
+    }
+
+    /// Adds the deletable bytes to the spare space. `protected_bytes` of the `held_bytes` are never evicted.
+    ///
+    /// There is always room for `protected_bytes`: the buckets once held twice that, and the space of their
+    /// deleted files may not be free yet.
+    fn new(spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> DiskRoom {
+        let deletable_bytes = held_bytes.saturating_sub(protected_bytes);
+        let bytes = deletable_bytes.saturating_add_signed(spare_bytes).max(protected_bytes);
+        DiskRoom { bytes, can_evict: deletable_bytes > 0 }
+    }
+
+    /// Fails if buckets would delete pictures for a value that does not fit even then.
+    fn check(&self, size: u64) -> Result<(), Error> {
+        if size <= self.bytes || !self.can_evict {
+            return Ok(());
+        }
+
+        let message = format!(
+            "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; \
+             nothing was deleted for it"
+        );
+        Err(not_executed(Reason::NoRoom, message))
+    }
 }
 
 #[cfg(test)]
@@ -210,6 +274,7 @@ mod tests {
 
     #[test]
     fn file_fits_into_spare_and_deletable_space() {
+        let fits = |size, spare, held, protected| DiskRoom::new(spare, held, protected).check(size).is_ok();
         assert!(fits(600, 100, 1_000, 500) && !fits(601, 100, 1_000, 500));
         assert!(fits(500, -50, 510, 500), "deleted pictures may not be free space yet");
     }

@@ -7,6 +7,7 @@
 use std::{
     io,
     net::Ipv4Addr,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -15,7 +16,9 @@ use std::{
 };
 
 use config::Config;
-use node::{Node, live_state::settings::AddressService, metrics, net, peers::StatusPoller};
+use node::{
+    Node, live_state::settings::AddressService, net, peers::StatusPoller, requests::patient_read_barrier,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
@@ -27,7 +30,7 @@ use tokio::{
 pub use super::readiness::NodeState;
 use super::{
     ip,
-    readiness::{HealthReadings, Readiness},
+    readiness::{HealthReadings, LeaderReadings, Readiness},
     socket::{CONNECTIONS_MAX, bind},
 };
 
@@ -40,9 +43,19 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const COMPARE_PAUSE: Duration = Duration::from_secs(5);
 /// The pause between two probes for linearizable reads.
 const READ_PAUSE: Duration = Duration::from_secs(1);
+/// A probe that takes this long is slow. On an idle link it takes milliseconds.
+const SLOW_READ: Duration = Duration::from_millis(500);
 /// How long a stopping node waits for the service to release the address.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const RELEASE_POLL: Duration = Duration::from_millis(10);
+
+/// The results of the probes for linearizable reads.
+#[derive(Clone, Copy, Default)]
+struct Probes {
+    succeeded_at: Option<Instant>,
+    /// Whether no probe has succeeded since one has taken `SLOW_READ`.
+    is_slow: bool,
+}
 
 /// Returns the name of the socket on which the node reports for the address `shared`.
 ///
@@ -95,12 +108,12 @@ async fn accept(node: &Arc<Node>, shared: Option<Ipv4Addr>, connections: &mut Jo
 async fn serve_connection(node: Arc<Node>, shared: Ipv4Addr, mut caller: UnixStream) -> io::Result<()> {
     match timeout(REQUEST_TIMEOUT, caller.read_u8()).await?? {
         WATCH => {
-            let last_read = watch::Sender::new(None);
+            let probes = watch::Sender::new(Probes::default());
             let is_incomplete = AtomicBool::new(false);
             tokio::select! {
-                result = report(&node, caller, last_read.subscribe(), &is_incomplete) => result,
+                result = report(&node, caller, probes.subscribe(), &is_incomplete) => result,
                 result = keep_comparing(&node, &is_incomplete) => result,
-                result = keep_reading(&node, &last_read) => result,
+                result = keep_reading(&node, &probes) => result,
             }
         }
         QUERY_HOLDER => caller.write_u8(is_held_by_member(&node, shared).await.into()).await,
@@ -108,11 +121,20 @@ async fn serve_connection(node: Arc<Node>, shared: Ipv4Addr, mut caller: UnixStr
     }
 }
 
-/// Probes for linearizable reads forever, and publishes the time of each success.
-async fn keep_reading(node: &Arc<Node>, last_read: &watch::Sender<Option<Instant>>) -> io::Result<()> {
+/// Probes for linearizable reads forever, and publishes the results.
+async fn keep_reading(node: &Arc<Node>, probes: &watch::Sender<Probes>) -> io::Result<()> {
     loop {
-        if metrics::ready(node).await.is_ok() {
-            last_read.send_replace(Some(Instant::now()));
+        let mut probe = pin!(patient_read_barrier(node));
+        let result = match timeout(SLOW_READ, &mut probe).await {
+            Ok(result) => result,
+            Err(_) => {
+                probes.send_modify(|probes| probes.is_slow = true);
+                probe.await
+            }
+        };
+
+        if result.is_ok() {
+            probes.send_replace(Probes { succeeded_at: Some(Instant::now()), is_slow: false });
         }
         sleep(READ_PAUSE).await;
     }
@@ -138,15 +160,20 @@ async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Res
 async fn report(
     node: &Node,
     mut caller: UnixStream,
-    mut last_read: watch::Receiver<Option<Instant>>,
+    mut probes: watch::Receiver<Probes>,
     is_incomplete: &AtomicBool,
 ) -> io::Result<()> {
     let mut readiness = Readiness::default();
     let mut previous_state = NodeState::Down;
     loop {
         let now = Instant::now();
+        let Probes { succeeded_at, is_slow } = *probes.borrow_and_update();
         let readings = HealthReadings {
-            last_read: *last_read.borrow_and_update(),
+            last_read: succeeded_at,
+            is_read_slow: is_slow,
+            leader: leader_readings(node),
+            applied: node.member().map_or(0, |member| member.engine.status().applied),
+            pushed_bytes: node.blobs().pushed_bytes(),
             is_disk_full: node.disk().is_full(),
             is_disk_hung: rules::health::is_hung(node.disk().waits_ms()),
             is_incomplete: is_incomplete.load(Ordering::Relaxed),
@@ -163,8 +190,18 @@ async fn report(
         previous_state = state;
 
         caller.write_u8(state as u8).await?;
-        let _ = timeout(REPORT_PERIOD, last_read.changed()).await;
+        let _ = timeout(REPORT_PERIOD, probes.changed()).await;
     }
+}
+
+fn leader_readings(node: &Node) -> Option<LeaderReadings> {
+    let contact = node.leader_contact()?;
+    Some(LeaderReadings {
+        heard_at: contact.at.into_std(),
+        commit: contact.commit,
+        is_reached: contact.leader == node.id() || node.book().is_reached(contact.leader),
+        has_failed_to_connect: node.has_failed_to_connect(contact.leader),
+    })
 }
 
 /// Returns whether another member says that it holds `shared`. The members are asked at their own addresses,

@@ -4,11 +4,11 @@
 //! `limits.max_uploads` take effect at once; everything else waits for the next start, and the log says so.
 //! An invalid configuration changes nothing.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use config::{Config, HostEnv, Request};
 use node::Node;
-use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
+use tokio::{task::spawn_blocking, time::timeout};
 
 use super::logging;
 
@@ -44,7 +44,7 @@ impl Reloader {
     fn apply(&mut self, new: Config, node: &Node) {
         let uploads = new.limits.uploads;
         logging::set_level(new.log_level);
-        resize(&node.blobs().uploads, self.active.limits.uploads, uploads);
+        node.blobs().uploads.resize(uploads);
 
         // Take over everything that needs no restart, so that any remaining difference needs one.
         self.active.log_level = new.log_level;
@@ -57,41 +57,5 @@ impl Reloader {
         if new != self.active {
             log::warn!("other configuration changes take effect after a restart");
         }
-    }
-}
-
-/// Changes a semaphore's total of permits. New permits are added at once; surplus ones are removed as they
-/// become free.
-fn resize(permits: &Arc<Semaphore>, old_total: usize, new_total: usize) {
-    match new_total.checked_sub(old_total) {
-        Some(more) => permits.add_permits(more),
-        None => {
-            let surplus = u32::try_from(old_total - new_total).expect("a limit's range ends below 2^32");
-            let permits = permits.clone();
-            tokio::spawn(
-                async move { permits.acquire_many_owned(surplus).await.map(|taken| taken.forget()) },
-            );
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn held_permits_are_removed_when_released() {
-        let permits = Arc::new(Semaphore::new(3));
-        let held =
-            [permits.clone().try_acquire_owned().unwrap(), permits.clone().try_acquire_owned().unwrap()];
-
-        resize(&permits, 3, 1);
-        tokio::task::yield_now().await;
-        assert!(permits.try_acquire().is_err(), "two are held, which is more than there shall be");
-        drop(held);
-        assert_eq!(permits.available_permits(), 1);
-
-        resize(&permits, 1, 5);
-        assert_eq!(permits.available_permits(), 5);
     }
 }

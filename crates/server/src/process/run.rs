@@ -17,9 +17,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::{allocator, descriptors, exit::exit, logging, reload::Reloader};
 use crate::wiring;
 
-/// The most threads for blocking file work. Each upload holds one, for up to eight uploads of this node and
-/// sixteen of each peer. Other requests hold one only while they read.
-const BLOCKING_THREADS_MAX: usize = 96;
+/// The most threads for blocking file work. None waits for the network. But a slow card may keep one waiting for
+/// each of 64 uploads and for 16 pushes of each peer, and reads must still find one.
+const BLOCKING_THREADS_MAX: usize = 192;
 /// How long the exit waits for blocking work that is still running.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
 const EXIT_FAILURE: u8 = 1;

@@ -18,7 +18,7 @@ async fn direct_upload_outlasts_a_collection_after_its_last_byte() {
     wait_for("the upload succeeds", async || {
         let leader = cluster.node(cluster.roles().await.0);
         let limit = SizeLimit::of(leader, b"picture", None).await.ok()?;
-        let mut incoming = IncomingValue::at_leader(leader, limit).ok()?;
+        let mut incoming = IncomingValue::at_leader(leader, None, limit).ok()?;
         incoming.write(picture.clone().into()).await.ok()?;
         let mut received = incoming.finish_with(Some(blake3::hash(&picture).into())).await.ok()?;
 

@@ -3,6 +3,7 @@
 
 mod access;
 mod connection;
+mod paused;
 mod program;
 mod request;
 mod response;
@@ -11,6 +12,7 @@ mod utc;
 
 pub use access::{AccessKey, Endpoint};
 pub use connection::Connection;
+pub use paused::PausedUpload;
 pub use program::{Finished, Program, Running};
 pub use request::Request;
 pub use response::Response;

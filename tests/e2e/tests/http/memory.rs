@@ -12,7 +12,6 @@ const FILES: u64 = 10;
 const FILE_MAX_MIB: u64 = 1_024;
 /// With smaller files, the test would prove nothing.
 const FILE_MIN_MIB: u64 = 64;
-/// A node takes eight uploads at a time, so two files wait for the others.
 const TIMEOUT: Duration = Duration::from_secs(1_200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

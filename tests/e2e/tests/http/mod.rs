@@ -25,5 +25,6 @@ mod rclone;
 mod restic;
 mod reverse_proxy;
 mod roles;
+mod slow_transfers;
 mod smoke;
 mod tls_clients;

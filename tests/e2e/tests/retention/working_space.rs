@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use e2e::web::Endpoint;
 use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, required};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 const MIB: u64 = 1 << 20;
 const SMALL_BYTES: u64 = 60_000;
@@ -378,5 +380,51 @@ async fn small_pictures_are_evicted_only_once_for_a_smaller_card() {
     site.replace(board, 74 * MIB).await;
     let evicted_bytes = (site.pictures - site.newest_pictures()) * SMALL_BYTES;
     assert!(evicted_bytes <= 13 * MIB, "{evicted_bytes} is more than the working space and a portion");
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn videos_that_do_not_fit_together_are_refused_before_their_first_byte() {
+    const VIDEOS: u64 = 64;
+    const VIDEO_BYTES: u64 = 8 * MIB;
+    let mut site = Site::full_with_low_marks("working-videos").await;
+    let leader = site.cluster.settled().await;
+    let endpoint = site.endpoints[leader].clone();
+    let pictures_before = site.newest_pictures();
+
+    // A refusal needs no byte of the body, so a video without a response has been admitted.
+    let mut attempts = JoinSet::new();
+    for number in 0..VIDEOS {
+        let video = Noise::new(5_000 + number, VIDEO_BYTES).into_bytes();
+        let mut upload = endpoint.begin_put(&format!("album/{number}"), video, 0).await.unwrap();
+        attempts
+            .spawn(async move { (timeout(Duration::from_secs(10), upload.response()).await.ok(), upload) });
+    }
+    let mut admitted = Vec::new();
+    for (refusal, upload) in attempts.join_all().await {
+        match refusal {
+            Some(refusal) => {
+                let text = refusal.unwrap().text();
+                assert!(text.contains("beside the uploads that are running"), "{text}");
+            }
+            None => admitted.push(upload),
+        }
+    }
+    let stored = admitted.len() as u64;
+    assert!((2..VIDEOS).contains(&stored), "{stored} videos were admitted");
+    site.put(leader, "cams/video", 0, VIDEO_BYTES).await.expect("a bucket that evicts is not refused");
+    site.cluster.cli(&["delete", "cams/video"], 0);
+
+    // The videos arrive side by side, at a rate that eviction can follow.
+    let mut uploads = JoinSet::new();
+    for upload in admitted {
+        uploads.spawn(upload.finish_slowly(MIB as usize / 4, Duration::from_secs(1)));
+    }
+    for response in uploads.join_all().await {
+        response.unwrap().expect("200");
+    }
+    assert!(site.newest_pictures() >= pictures_before / 2 - 1);
+    site.record(3).await;
     site.cluster.assert_no_panics();
 }

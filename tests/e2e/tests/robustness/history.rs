@@ -55,6 +55,8 @@ pub enum Source {
     Camera(&'static str),
     /// A picture that was stored before the cameras were switched on.
     OldPicture,
+    /// A camera's clip, which arrives slowly.
+    Video,
     Album,
     SmallValue,
 }

@@ -62,6 +62,7 @@ impl Run<'_> {
                 scope.spawn(move || camera.run(key, site, recorder));
             }
             scope.spawn(|| user.store_small_values());
+            scope.spawn(|| user.send_slow_videos());
             scope.spawn(|| user.operate(seed, &plan.operations));
             scope.spawn(|| owner::run(site, recorder));
             scope.spawn(|| machine::watch(recorder));

@@ -1,10 +1,10 @@
-//! A user who carries out the plan's operations, stores small values, and keeps looking at what is stored.
+//! A user who carries out the plan's operations, stores small values and slow videos, and keeps looking at what is stored.
 
 use std::time::Duration;
 
 use e2e::cameras::HTTP_PORT;
 use e2e::output_text;
-use e2e::web::{Request, Response};
+use e2e::web::{Endpoint, Request, Response};
 use tokio::runtime::Handle;
 
 use super::history::{FileId, Listing, Read, ReadResult, Recorder, Source, Time};
@@ -22,6 +22,9 @@ const FAILURES_MAX: usize = 5;
 /// The sizes of small values: one without a checksum of its own, and one with.
 const SMALL_VALUE_BYTES: [u64; 2] = [200, 5_000];
 const SMALL_VALUE_PERIOD: Duration = Duration::from_secs(4);
+/// A video arrives in steps of `VIDEO_STEP_BYTES` after each `PAUSE`, and so takes 15 s.
+const VIDEO_BYTES: u64 = 1_500_000;
+const VIDEO_STEP_BYTES: usize = 50_000;
 const LISTING_PERIOD: Duration = Duration::from_secs(12);
 /// A board that meets damage aborts the transfer, and then has to fetch another copy.
 const READ_ATTEMPTS: usize = 8;
@@ -48,6 +51,21 @@ impl User<'_> {
         let mut sizes = SMALL_VALUE_BYTES.into_iter().cycle();
         self.recorder.every(SMALL_VALUE_PERIOD, || {
             self.put(Source::SmallValue, "values", sizes.next().expect("endless"));
+        });
+    }
+
+    /// Keeps one slow upload running beside the cameras. It may break off, but must be kept once it is acknowledged.
+    pub fn send_slow_videos(&self) {
+        let shared = Endpoint { address: format!("{SHARED}:{HTTP_PORT}"), key: self.site.user_key.clone() };
+        self.recorder.every(PAUSE, || {
+            upload(self.recorder, Source::Video, VIDEO_BYTES, |name, content| {
+                let send = async {
+                    let video = shared.begin_put(&format!("cams/videos/{name}"), content.into(), 0).await?;
+                    video.finish_slowly(VIDEO_STEP_BYTES, PAUSE).await
+                };
+                successful(self.runtime.block_on(async { tokio::time::timeout(3 * TIMEOUT, send).await? }))
+                    .map(drop)
+            });
         });
     }
 
@@ -238,11 +256,16 @@ impl User<'_> {
     }
 
     fn send(&self, request: Request) -> Result<Response, String> {
-        match self.runtime.block_on(request.with_password(&self.site.user_key).send()) {
-            Ok(response) if response.status < 300 => Ok(response),
-            Ok(response) => Err(format!("{} {}", response.status, response.text())),
-            Err(error) => Err(error.to_string()),
-        }
+        successful(self.runtime.block_on(request.with_password(&self.site.user_key).send()))
+    }
+}
+
+/// Returns the response if it reports success, and otherwise a description of the failure.
+fn successful(response: std::io::Result<Response>) -> Result<Response, String> {
+    match response {
+        Ok(response) if response.status < 300 => Ok(response),
+        Ok(response) => Err(format!("{} {}", response.status, response.text())),
+        Err(error) => Err(error.to_string()),
     }
 }
 

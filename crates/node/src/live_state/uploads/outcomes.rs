@@ -4,7 +4,7 @@
 //! - Failures form a streak until an upload is stored. Small and large files have a streak each, because a
 //!   board can fail at one kind alone.
 //! - Only time in which an upload waits for this node counts, not time in which the node waits for the
-//!   client.
+//!   client. A blob that is moving to the peers does not hang, however long that takes.
 //! - Time is an argument, and nothing here reads or writes a disk.
 
 use std::{
@@ -15,6 +15,8 @@ use std::{
 
 use proto::v1 as wire;
 use replica::INLINE_VALUE_MAX_BYTES;
+
+use crate::local_blobs::progress::BlobProgress;
 
 /// A step that takes this long counts as hung.
 const HANGS_AFTER: Duration = Duration::from_secs(10);
@@ -60,16 +62,25 @@ pub struct Failure {
     pub cause: String,
     /// Whether the cause lies with this board, so that another might have stored the upload.
     pub is_local: bool,
+    /// Whether the upload hung while it waited only for other boards, which a busy link can cause.
+    pub is_wait_for_peers: bool,
 }
 
 /// A part of an upload during which the client waits for this node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct Step {
-    id: u64,
-    began_at: Instant,
+    pub began_at: Instant,
     /// The size of the file so far.
-    bytes: u64,
+    pub bytes: u64,
+    /// Whether the step is a request to the leader: a read barrier, or the write of the key.
+    pub is_at_leader: bool,
+    /// The progress of the upload's blob; `None` if it has none in this step.
+    pub progress: Option<BlobProgress>,
 }
+
+/// Names a running step.
+#[derive(Clone, Copy, Debug)]
+pub struct StepId(u64);
 
 /// How a step has ended.
 #[derive(Debug)]
@@ -81,21 +92,30 @@ pub enum StepEnd {
     Dropped,
 }
 
-impl Step {
-    /// Returns the index of the size class: 0 for a value that is stored inline, 1 for a larger one.
-    fn class(self) -> usize {
-        usize::from(self.bytes > INLINE_VALUE_MAX_BYTES as u64)
-    }
-
-    /// Returns whether the step has lasted for `time`, plus the time allowed for syncing its file.
-    fn has_waited(self, time: Duration, now: Instant) -> bool {
-        now - self.began_at >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
-    }
+/// Returns the index of a file's size class: 0 for a value that is stored inline, 1 for a larger one.
+fn class_of(bytes: u64) -> usize {
+    usize::from(bytes > INLINE_VALUE_MAX_BYTES as u64)
 }
 
-impl Failure {
-    fn hung() -> Failure {
-        Failure { cause: HUNG_CAUSE.into(), is_local: true }
+impl Step {
+    /// Returns whether the step has lasted for `time`, plus the time allowed for syncing its file.
+    fn has_waited(&self, time: Duration, now: Instant) -> bool {
+        now - self.began_at >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
+    }
+
+    fn is_waiting_for_peers(&self) -> bool {
+        self.is_at_leader || self.progress.as_ref().is_some_and(BlobProgress::is_waiting_for_peers)
+    }
+
+    fn is_hung(&self, now: Instant) -> bool {
+        let moved_at = self.progress.as_ref().and_then(BlobProgress::moved_at);
+        let is_moving = moved_at.is_some_and(|at| now - at.into_std() < HANGS_AFTER);
+        self.has_waited(HANGS_AFTER, now) && !(is_moving && self.is_waiting_for_peers())
+    }
+
+    /// Returns the failure of a step that hangs, or whose client has given up.
+    fn hang(&self) -> Failure {
+        Failure { cause: HUNG_CAUSE.into(), is_local: true, is_wait_for_peers: self.is_waiting_for_peers() }
     }
 }
 
@@ -110,33 +130,32 @@ impl SizeClass {
 }
 
 impl UploadOutcomes {
-    /// Starts a step for a file that has `bytes` so far. The caller must pass the step to
-    /// [`UploadOutcomes::end`].
-    pub fn begin(&self, bytes: u64, now: Instant) -> Step {
+    /// Starts a step. The caller must pass its id to [`UploadOutcomes::end`].
+    pub fn begin(&self, step: Step) -> StepId {
         let mut inner = self.0.lock().unwrap();
         inner.next_id += 1;
-        let step = Step { id: inner.next_id, began_at: now, bytes };
-        inner.steps.insert(step.id, step);
-        step
+        let id = inner.next_id;
+        inner.steps.insert(id, step);
+        StepId(id)
     }
 
     /// Ends a step. It counts as a failure if it failed, or if the client gave up waiting.
-    pub fn end(&self, step: Step, end: StepEnd, now: Instant) {
+    pub fn end(&self, id: StepId, end: StepEnd, now: Instant) {
         let mut inner = self.0.lock().unwrap();
-        inner.steps.remove(&step.id);
+        let step = inner.steps.remove(&id.0).expect("a step ends once");
         let failure = match end {
             StepEnd::Failed(failure) => failure,
-            StepEnd::Dropped if step.has_waited(GIVEN_UP_AFTER, now) => Failure::hung(),
+            StepEnd::Dropped if step.has_waited(GIVEN_UP_AFTER, now) => step.hang(),
             StepEnd::Dropped | StepEnd::Neutral => return,
         };
-        inner.classes[step.class()].record_failure(step.began_at, failure, now);
+        inner.classes[class_of(step.bytes)].record_failure(step.began_at, failure, now);
     }
 
     /// Records a stored upload, which ends the streak of its size class. A large file ends both streaks,
     /// because it has also passed every stage that a small one must.
     pub fn record_stored(&self, bytes: u64, now: Instant) {
-        let class = Step { id: 0, began_at: now, bytes }.class();
-        self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored_at: Some(now), streak: None });
+        self.0.lock().unwrap().classes[..=class_of(bytes)]
+            .fill(SizeClass { stored_at: Some(now), streak: None });
     }
 
     pub fn streaks(&self, now: Instant) -> impl Iterator<Item = Streak> {
@@ -161,10 +180,10 @@ impl UploadOutcomes {
         let inner = self.0.lock().unwrap();
         let mut classes = inner.classes.clone();
 
-        for step in inner.steps.values().filter(|step| step.has_waited(HANGS_AFTER, now)) {
-            let class = &mut classes[step.class()];
+        for step in inner.steps.values().filter(|step| step.is_hung(now)) {
+            let class = &mut classes[class_of(step.bytes)];
             if class.stored_at.is_none_or(|stored_at| now - stored_at >= HANGS_AFTER) {
-                class.record_failure(step.began_at, Failure::hung(), now);
+                class.record_failure(step.began_at, step.hang(), now);
             }
         }
 
@@ -195,9 +214,17 @@ mod tests {
             self.1 + Duration::from_secs(seconds)
         }
 
+        fn begin(&self, bytes: u64, at_s: u64) -> StepId {
+            self.0.begin(Step { began_at: self.at(at_s), bytes, is_at_leader: false, progress: None })
+        }
+
         fn fail(&self, bytes: u64, at_s: u64) {
-            let end = StepEnd::Failed(Failure { cause: "no space".into(), is_local: true });
-            self.0.end(self.0.begin(bytes, self.at(at_s)), end, self.at(at_s));
+            let end = StepEnd::Failed(Failure {
+                cause: "no space".into(),
+                is_local: true,
+                is_wait_for_peers: false,
+            });
+            self.0.end(self.begin(bytes, at_s), end, self.at(at_s));
         }
 
         /// The length of each streak.
@@ -234,7 +261,7 @@ mod tests {
     #[test]
     fn step_hangs_unless_its_file_is_huge_or_others_are_stored() {
         let node = Node::new();
-        node.0.begin(100 << 20, node.at(0));
+        node.begin(100 << 20, 0);
         assert_eq!((node.failing_s(109), node.failing_s(110)), (vec![], vec![110]));
         node.0.record_stored(LARGE, node.at(110));
         assert_eq!((node.failing_s(119), node.failing_s(120)), (vec![], vec![10]));
@@ -243,10 +270,31 @@ mod tests {
     #[test]
     fn client_that_gives_up_is_a_failure_and_one_that_leaves_at_once_is_not() {
         let node = Node::new();
-        node.0.end(node.0.begin(SMALL, node.at(0)), StepEnd::Dropped, node.at(0));
-        node.0.end(node.0.begin(SMALL, node.at(0)), StepEnd::Neutral, node.at(60));
+        node.0.end(node.begin(SMALL, 0), StepEnd::Dropped, node.at(0));
+        node.0.end(node.begin(SMALL, 0), StepEnd::Neutral, node.at(60));
         assert_eq!(node.failing_s(60), NONE);
-        node.0.end(node.0.begin(SMALL, node.at(60)), StepEnd::Dropped, node.at(62));
+        node.0.end(node.begin(SMALL, 60), StepEnd::Dropped, node.at(62));
         assert_eq!(node.failing_s(90), [2]);
+    }
+
+    #[test]
+    fn moving_blob_hangs_only_if_it_waits_for_this_disk() {
+        let progress = BlobProgress::default();
+        progress.record_queueing(raft::NodeId(2), 1_000);
+        let moved_at = progress.moved_at().unwrap().into_std();
+        let began_at = moved_at - HANGS_AFTER;
+        let outcomes = UploadOutcomes::default();
+        outcomes.begin(Step {
+            began_at,
+            bytes: LARGE,
+            is_at_leader: false,
+            progress: Some(progress.clone()),
+        });
+        let is_wait_for_peers =
+            |now| outcomes.streaks(now).next().map(|streak| streak.failure.is_wait_for_peers);
+
+        assert_eq!(is_wait_for_peers(moved_at), Some(false));
+        progress.set_waiting_for_peers(true);
+        assert_eq!([moved_at, moved_at + HANGS_AFTER].map(is_wait_for_peers), [None, Some(true)]);
     }
 }

@@ -25,7 +25,7 @@ const LARGE_BYTES: u64 = 200_000;
 const HEAD_START: Duration = Duration::from_millis(500);
 /// Longer than a read barrier waits, and than a client retries at a busy node.
 const LONG_WAIT: Duration = Duration::from_secs(7);
-/// The default of `max_uploads`.
+/// How many uploads may wait for their board to catch up, and the `max_uploads` of these tests.
 const UPLOADS_MAX: usize = 8;
 
 /// Requests that run side by side, each with its name.
@@ -145,6 +145,7 @@ async fn set_in_calls(kv: Kv) -> Result<(), Failure> {
 /// hang.
 async fn cluster_with_hung(test: &str, folder: &str) -> (Cluster, HungSync) {
     let mut cluster = Cluster::new(test, 3, Discovery::Mdns).with_slow_timing();
+    cluster.set("RUSTY_KV_LIMITS_MAX_UPLOADS", &UPLOADS_MAX.to_string());
     let disk = HungSync::new(cluster.path(), folder);
     cluster.nodes[LAGGING].env.extend(disk.env());
     let cluster = cluster.closed().await;

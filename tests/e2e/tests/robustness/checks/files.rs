@@ -73,7 +73,7 @@ fn unreadable(history: &History) -> Vec<String> {
 }
 
 fn is_evictable(upload: &Upload) -> bool {
-    matches!(upload.source, Source::Camera(_) | Source::OldPicture)
+    matches!(upload.source, Source::Camera(_) | Source::OldPicture | Source::Video)
 }
 
 fn describe(upload: &Upload) -> String {

@@ -2,6 +2,7 @@
 //!
 //! A transfer that breaks is *restarted* from the first byte. Bytes that a peer gets again count only for a few
 //! restarts, and not after it has refused the blob. So a blob that never arrives cannot make progress for ever.
+//! While a blob waits in the queue for a peer, the bytes that this peer takes from others count in the same way.
 
 use std::{
     collections::BTreeMap,
@@ -26,6 +27,7 @@ struct Totals {
     /// When `bytes` last grew.
     moved_at: Option<Instant>,
     peers: BTreeMap<NodeId, PeerHistory>,
+    is_waiting_for_peers: bool,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +40,7 @@ struct PeerHistory {
 }
 
 /// Adds one transfer to the progress of its blob.
-pub(super) struct TransferCounter {
+pub(crate) struct TransferCounter {
     progress: BlobProgress,
     peer: NodeId,
     delivered_bytes: u64,
@@ -55,8 +57,45 @@ impl BlobProgress {
         self.0.lock().unwrap().moved_at.map_or(since, |moved_at| moved_at.max(since)) + limit
     }
 
-    pub(super) fn begin_transfer(&self, peer: NodeId) -> TransferCounter {
+    /// When bytes last counted; `None` if none have.
+    pub fn moved_at(&self) -> Option<Instant> {
+        self.0.lock().unwrap().moved_at
+    }
+
+    /// Whether the blob's upload waits only for peers at the moment, and not for this disk or for its client.
+    pub fn is_waiting_for_peers(&self) -> bool {
+        self.0.lock().unwrap().is_waiting_for_peers
+    }
+
+    pub(crate) fn set_waiting_for_peers(&self, is_waiting: bool) {
+        self.0.lock().unwrap().is_waiting_for_peers = is_waiting;
+    }
+
+    /// Records the bytes that a peer has taken from other pushes, while this blob waited for its turn.
+    pub(crate) fn record_queueing(&self, peer: NodeId, bytes: u64) {
+        let mut totals = self.0.lock().unwrap();
+        if totals.peers.get(&peer).is_none_or(PeerHistory::counts_resent) {
+            totals.count(bytes);
+        }
+    }
+
+    pub(crate) fn begin_transfer(&self, peer: NodeId) -> TransferCounter {
         TransferCounter { progress: self.clone(), peer, delivered_bytes: 0 }
+    }
+}
+
+impl Totals {
+    fn count(&mut self, bytes: u64) {
+        if bytes >= PROGRESS_MIN_BYTES {
+            self.bytes += bytes;
+            self.moved_at = Some(Instant::now());
+        }
+    }
+}
+
+impl PeerHistory {
+    fn counts_resent(&self) -> bool {
+        self.transfers <= 1 + RESTARTS_MAX && !self.has_refused
     }
 }
 
@@ -74,12 +113,8 @@ impl TransferCounter {
         let new_bytes = self.delivered_bytes.saturating_sub(peer.furthest_bytes);
         peer.furthest_bytes += new_bytes;
 
-        let counts_resent = peer.transfers <= 1 + RESTARTS_MAX && !peer.has_refused;
-        let counted_bytes = if counts_resent { bytes } else { new_bytes };
-        if counted_bytes >= PROGRESS_MIN_BYTES {
-            totals.bytes += counted_bytes;
-            totals.moved_at = Some(Instant::now());
-        }
+        let counted_bytes = if peer.counts_resent() { bytes } else { new_bytes };
+        totals.count(counted_bytes);
     }
 
     /// Records that the peer has refused the transfer, after `bytes` more since the last call of `record`.
@@ -122,6 +157,16 @@ mod tests {
         progress.begin_transfer(NodeId(1)).record_refusal(1_000);
         progress.begin_transfer(NodeId(1)).record(1_000);
         assert_eq!(progress.bytes(), 0);
+    }
+
+    #[test]
+    fn queueing_counts_until_the_blob_itself_keeps_failing() {
+        let progress = BlobProgress::default();
+        for _ in 0..10 {
+            progress.record_queueing(NodeId(1), 10_000);
+            progress.begin_transfer(NodeId(1)).record(1_000);
+        }
+        assert_eq!(progress.bytes(), 54_000);
     }
 
     #[tokio::test]
