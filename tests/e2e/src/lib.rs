@@ -65,7 +65,7 @@ pub use deadline::{eventually, within};
 pub use emulator::{Emulator, libraries};
 pub use files::{compare_dirs, copy_dir, files_below, write_noise_files};
 pub use kv::{Failure, Kv, detail};
-pub use lan::{Avahi, Board, Lan, Namespace, SlowLink, on_lan};
+pub use lan::{Advertisement, Avahi, Board, Lan, Namespace, SlowLink, on_lan};
 pub use load::{Load, Plan};
 pub use memory::Memory;
 pub use node::{Node, Stop, blob_file};

@@ -14,9 +14,14 @@ impl Address {
         format!("http://{}", self.0)
     }
 
-    /// Whether the host is this IP address. A host name is not resolved, and never matches.
+    /// The host's IP address; `None` for a host name, which is not resolved.
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.0.parse::<SocketAddr>().ok().map(|own| own.ip().to_canonical())
+    }
+
+    /// Whether the host is this IP address. A host name never matches.
     pub fn is_at(&self, address: IpAddr) -> bool {
-        self.0.parse::<SocketAddr>().is_ok_and(|own| own.ip().to_canonical() == address.to_canonical())
+        self.ip() == Some(address.to_canonical())
     }
 
     /// Whether the host is the address or the name that all boards share.

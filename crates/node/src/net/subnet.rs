@@ -11,7 +11,7 @@ pub fn assigned() -> io::Result<Vec<InterfaceAddress>> {
 }
 
 /// An IPv4 address of this board.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceAddress {
     pub interface: String,
     pub ip: Ipv4Addr,
@@ -36,6 +36,12 @@ impl InterfaceAddress {
     /// Whether this is the shared address as keepalived assigns it, and not a board's own.
     pub fn is_shared(&self, shared: Ipv4Addr) -> bool {
         self.ip == shared && self.netmask == Ipv4Addr::BROADCAST
+    }
+
+    /// Whether a host in this subnet can have `address`, which the network and broadcast addresses rule out.
+    pub fn has_host(&self, address: Ipv4Addr) -> bool {
+        let network = self.ip & self.netmask;
+        address & self.netmask == network && ![network, network | !self.netmask].contains(&address)
     }
 }
 
@@ -67,6 +73,14 @@ impl fmt::Display for UnusableAddress {
 
 /// Returns the name of the connected interface in the subnet of `shared`. A cable is preferred to Wi-Fi.
 pub fn interface(shared: Ipv4Addr, assigned: &[InterfaceAddress]) -> Result<String, UnusableAddress> {
+    own_address(shared, assigned).map(|own| own.interface)
+}
+
+/// Returns the board's own address on the [`interface`] for `shared`.
+pub fn own_address(
+    shared: Ipv4Addr,
+    assigned: &[InterfaceAddress],
+) -> Result<InterfaceAddress, UnusableAddress> {
     let own = || assigned.iter().filter(|own| !own.is_shared(shared));
     if let Some(own) = own().find(|own| own.ip == shared) {
         return Err(UnusableAddress::Own(own.interface.clone()));
@@ -77,11 +91,11 @@ pub fn interface(shared: Ipv4Addr, assigned: &[InterfaceAddress]) -> Result<Stri
         .min_by_key(|own| (own.interface.starts_with("wl"), &own.interface))
         .ok_or(UnusableAddress::NoSubnet)?;
 
-    if [shared & chosen.netmask, shared | !chosen.netmask].contains(&shared) {
+    if !chosen.has_host(shared) {
         return Err(UnusableAddress::NoHost);
     }
     if is_plain(&chosen.interface) {
-        Ok(chosen.interface.clone())
+        Ok(chosen.clone())
     } else {
         Err(UnusableAddress::Name(chosen.interface.clone()))
     }

@@ -17,15 +17,17 @@
 //!
 //! Between the two:
 //! - [`assignment`] tells the service which address to hold;
+//! - [`members`] tells it the addresses of the other boards;
 //! - `socket` connects the service to the node, and decides which listeners to trust.
 //!
-//! The service has CAP_NET_ADMIN, so the only settings that it takes from the node are an address and a
-//! router id, and it validates both. An address in the board's own configuration wins.
+//! The service has CAP_NET_ADMIN, so the only settings that it takes from the node are addresses and a
+//! router id, and it validates them all. An address in the board's own configuration wins.
 
 pub mod assignment;
 mod checks;
 mod ip;
 mod keepalived;
+pub mod members;
 mod plan;
 mod readiness;
 pub mod report;

@@ -2,8 +2,13 @@
 //!
 //! All boards start with the same VRRP priority. Each failing check lowers it, or takes the board out of the
 //! election, so the healthiest board gets the address.
+//!
+//! The holder advertises twice, through two VRRP instances. Multicast reaches every board, also one whose address
+//! is not known or that runs 0.9.0 or older, but Wi-Fi never repeats a lost multicast frame. Unicast is repeated.
 
-use std::{net::Ipv4Addr, path::Path};
+use std::{collections::BTreeSet, net::Ipv4Addr, path::Path};
+
+use node::net::subnet::InterfaceAddress;
 
 // The files in the service's directory that keepalived tracks. Each holds 1 while its check fails.
 pub const DOWN_FILE: &str = "down";
@@ -11,12 +16,17 @@ pub const UNREADY_FILE: &str = "unready";
 pub const READ_ONLY_FILE: &str = "read-only";
 pub const INCOMPLETE_FILE: &str = "incomplete";
 
-/// Returns the text of keepalived.conf. Except for the interface, it is the same on all boards that serve
-/// reads. `interface` and `dir` are not escaped, so they must pass `subnet::is_plain`.
+/// Stands in while no member's address is known, because an empty `unicast_peer` ends keepalived. The
+/// advertisements then go to the router, which drops packets for a loopback address.
+const PLACEHOLDER_PEER: Ipv4Addr = Ipv4Addr::new(127, 0, 112, 2);
+
+/// Returns the text of keepalived.conf for the board with the address `own`. Its interface and `dir` are not
+/// escaped, so they must pass `subnet::is_plain`.
 pub fn configuration(
     shared: Ipv4Addr,
     router_id: u8,
-    interface: &str,
+    own: &InterfaceAddress,
+    members: &BTreeSet<Ipv4Addr>,
     dir: &Path,
     serves_reads: bool,
 ) -> String {
@@ -24,6 +34,11 @@ pub fn configuration(
     // The interval of gratuitous ARP; 0 turns it off. A holder that is cut off from the other boards must not
     // draw the cameras back from the board that took over.
     let refresh_s = if serves_reads { 10 } else { 0 };
+    // The address is in a comment, so that its change causes a reload. With `unicast_src_ip`, keepalived would
+    // take the instance for a new one, and the holder would release the shared address.
+    let own_ip = own.ip;
+    let instance = instance(shared, router_id, &own.interface);
+    let peers = unicast_peers(shared, own, members);
 
     format!(
         "\
@@ -60,7 +75,31 @@ track_file incomplete {{
 }}
 
 vrrp_instance rusty-kv {{
-    interface {interface}
+{instance}}}
+
+vrrp_instance rusty-kv-unicast {{
+    # It listens at {own_ip}, and at a new address only after a reload.
+    unicast_peer {{
+{peers}    }}
+{instance}}}
+
+# A board takes the address only if neither instance hears a holder.
+vrrp_sync_group rusty-kv {{
+    group {{
+        rusty-kv
+        rusty-kv-unicast
+    }}
+    # Without this, the weights above are ignored in a group.
+    sync_group_tracking_weight
+}}
+"
+    )
+}
+
+/// Returns the settings that both instances have.
+fn instance(shared: Ipv4Addr, router_id: u8, interface: &str) -> String {
+    format!(
+        "    interface {interface}
     virtual_router_id {router_id}
     # All boards are equal, so one that returns does not take the address back.
     state BACKUP
@@ -77,14 +116,28 @@ vrrp_instance rusty-kv {{
         read_only
         incomplete
     }}
-}}
 "
     )
+}
+
+/// Returns the lines of `unicast_peer`: those of `members` that another board in the subnet can have.
+fn unicast_peers(shared: Ipv4Addr, own: &InterfaceAddress, members: &BTreeSet<Ipv4Addr>) -> String {
+    let is_peer = |address: &&Ipv4Addr| own.has_host(**address) && ![shared, own.ip].contains(address);
+    let mut peers: Vec<_> = members.iter().filter(is_peer).collect();
+    if peers.is_empty() {
+        peers.push(&PLACEHOLDER_PEER);
+    }
+    peers.iter().map(|peer| format!("        {peer}\n")).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn own() -> InterfaceAddress {
+        let netmask = Ipv4Addr::new(255, 255, 252, 0);
+        InterfaceAddress { interface: "eth0".into(), ip: Ipv4Addr::new(10, 0, 0, 1), netmask, is_up: true }
+    }
 
     #[test]
     fn router_id_is_derived_unless_set() {
@@ -93,9 +146,29 @@ mod tests {
             let settings =
                 config::FailoverConfig { address: shared.parse().ok(), router_id: set, name: None };
             let router_id = settings.effective_router_id().unwrap();
-            let text = configuration(shared.parse().unwrap(), router_id, "eth0", Path::new("/run/a"), true);
+            let text = configuration(
+                shared.parse().unwrap(),
+                router_id,
+                &own(),
+                &BTreeSet::new(),
+                Path::new("/run/a"),
+                true,
+            );
             assert!(text.contains(&format!("virtual_router_id {id}\n")), "{text}");
             assert!(text.contains(&format!(" {shared}/32 dev eth0 ")), "{text}");
         }
+    }
+
+    #[test]
+    fn only_other_hosts_of_the_subnet_are_peers() {
+        let peers = |members: &[&str]| {
+            let members = members.iter().map(|address| address.parse().unwrap()).collect();
+            unicast_peers(Ipv4Addr::new(10, 0, 0, 50), &own(), &members).trim().to_owned()
+        };
+        let invalid =
+            ["10.0.0.1", "10.0.0.50", "10.0.0.0", "10.0.3.255", "10.0.4.2", "224.0.0.18", "0.0.0.0"];
+
+        assert_eq!(peers(&invalid), PLACEHOLDER_PEER.to_string());
+        assert_eq!(peers(&[&invalid[..], &["10.0.1.2"]].concat()), "10.0.1.2");
     }
 }

@@ -4,12 +4,14 @@
 //! - idles while no address is set, and starts over whenever the address or the VRRP router id changes;
 //! - starts keepalived only once an interface is in the address's subnet, the node is up, and no device
 //!   outside the cluster answers for the address, however long that takes;
-//! - starts over when that interface changes, and fails when keepalived exits or freezes;
+//! - reloads keepalived when the board's own address changes, or on the holder that of another member;
+//! - starts over when the interface changes, and fails when keepalived exits or freezes;
 //! - shows the status "standing by" only once keepalived's VRRP process has been seen to work;
 //! - never ends with the address assigned. In case the process is killed, the unit's `ExecStopPost` runs the
 //!   commands in `RELEASE_FILE`.
 
 use std::{
+    collections::BTreeSet,
     io,
     net::Ipv4Addr,
     path::{self, Path, PathBuf},
@@ -19,7 +21,10 @@ use std::{
 };
 
 use config::Config;
-use node::{live_state::settings::AddressService, net::subnet};
+use node::{
+    live_state::settings::AddressService,
+    net::subnet::{self, InterfaceAddress},
+};
 use sd_notify::NotifyState;
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -32,7 +37,7 @@ use super::{
     checks::{self, HealthChecks},
     ip,
     keepalived::{self, Keepalived},
-    plan,
+    members, plan,
     report::{self, NodeState},
     socket::NodeSocket,
 };
@@ -57,6 +62,8 @@ struct AddressHolder {
     /// Publishes the service's state to the node.
     service: watch::Sender<AddressService>,
     checks: watch::Receiver<HealthChecks>,
+    /// The addresses of the other members, as the node reported them last.
+    members: watch::Receiver<BTreeSet<Ipv4Addr>>,
     /// The last line for `systemctl status`.
     status: String,
 }
@@ -135,16 +142,16 @@ async fn hold_until(mut holder: AddressHolder, stopped: impl Future<Output = ()>
     let _ = timeout(TICK, holder.checks.wait_for(|checks| checks.state() != NodeState::Down)).await;
 
     loop {
-        let interface = tokio::select! {
-            interface = holder.wait_until_usable() => interface?,
+        let own = tokio::select! {
+            own = holder.wait_until_usable() => own?,
             () = &mut stopped => return Ok(()),
         };
 
-        let mut keepalived = holder.start(&interface)?;
+        let mut keepalived = holder.start(&own)?;
         let outcome = tokio::select! {
             biased;
             () = &mut stopped => None,
-            outcome = holder.supervise(&mut keepalived, &interface) => Some(outcome),
+            outcome = holder.supervise(&mut keepalived, own) => Some(outcome),
         };
 
         keepalived.stop().await;
@@ -178,30 +185,31 @@ impl AddressHolder {
             socket,
             service,
             checks,
+            members: members::follow(config),
             status: String::new(),
         }
     }
 
-    /// Waits until keepalived may start, and returns the interface for the address. Meanwhile the service's
-    /// status names the obstacle.
-    async fn wait_until_usable(&mut self) -> io::Result<String> {
+    /// Waits until keepalived may start, and returns the board's own address in the shared one's subnet.
+    /// Meanwhile the service's status names the obstacle.
+    async fn wait_until_usable(&mut self) -> io::Result<InterfaceAddress> {
         let shared = self.shared;
         // A conflict is reported only when it is seen again: the address may just be moving, or this node may
         // have yet to find its peers.
         let mut has_seen_conflict = false;
         loop {
-            let interface = subnet::interface(shared, &subnet::assigned()?);
+            let own = subnet::own_address(shared, &subnet::assigned()?);
             let (service, level, why, pause) = if !Path::new(keepalived::PROGRAM).exists() {
                 let why = "keepalived is missing; run `sudo apt install keepalived`".to_owned();
                 (AddressService::NoKeepalived, log::Level::Error, why, TICK)
             } else {
-                match interface {
+                match own {
                     Err(unusable) => (AddressService::Waiting, log::Level::Warn, unusable.to_string(), TICK),
                     Ok(_) if self.state() == NodeState::Down => {
                         (AddressService::Waiting, log::Level::Info, NODE_DOWN.into(), TICK)
                     }
-                    Ok(interface) => {
-                        let Some(mac) = self.foreign_holder(&interface).await? else { return Ok(interface) };
+                    Ok(own) => {
+                        let Some(mac) = self.foreign_holder(&own.interface).await? else { return Ok(own) };
                         if !has_seen_conflict {
                             has_seen_conflict = true;
                             sleep(ARP_PAUSE).await;
@@ -232,20 +240,35 @@ impl AddressHolder {
     }
 
     /// Starts keepalived. `RELEASE_FILE` is written first, so that it is ready before the address is taken.
-    fn start(&self, interface: &str) -> io::Result<Keepalived> {
+    fn start(&self, own: &InterfaceAddress) -> io::Result<Keepalived> {
+        let interface = own.interface.as_str();
         log::info!(address:% = self.shared, interface; "starting keepalived");
         keepalived::replace(&self.dir, RELEASE_FILE, &(ip::removal(self.shared, interface) + "\n"))?;
-        Keepalived::start(&self.dir, &self.configuration(interface), self.state())
+        Keepalived::start(&self.dir, &self.configuration(own), self.state())
     }
 
-    fn configuration(&self, interface: &str) -> String {
-        plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state().serves_reads())
+    fn configuration(&self, own: &InterfaceAddress) -> String {
+        let members = self.members.borrow();
+        plan::configuration(
+            self.shared,
+            self.router_id,
+            own,
+            &members,
+            &self.dir,
+            self.state().serves_reads(),
+        )
     }
 
-    /// Passes the node's state on to keepalived, and keeps the service's status up to date. Returns when
-    /// `interface` is no longer the right one, and fails if keepalived exits or freezes.
-    async fn supervise(&mut self, keepalived: &mut Keepalived, interface: &str) -> io::Result<()> {
+    /// Passes the node's state on to keepalived, and keeps the service's status up to date. `configured` is
+    /// the board's own address in keepalived's configuration. Returns when its interface is no longer the right
+    /// one, and fails if keepalived exits or freezes.
+    async fn supervise(
+        &mut self,
+        keepalived: &mut Keepalived,
+        mut configured: InterfaceAddress,
+    ) -> io::Result<()> {
         let shared = self.shared;
+        let interface = configured.interface.clone();
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut wakeups = None;
@@ -263,9 +286,10 @@ impl AddressHolder {
             }
 
             let assigned = subnet::assigned()?;
-            if !subnet::interface(shared, &assigned).is_ok_and(|chosen| chosen == interface) {
-                return Ok(());
-            }
+            let own = match subnet::own_address(shared, &assigned) {
+                Ok(own) if own.interface == interface => own,
+                _ => return Ok(()),
+            };
             let is_held = assigned.iter().any(|own| own.is_shared(shared));
             let state = self.state();
 
@@ -281,8 +305,11 @@ impl AddressHolder {
                 return Err(io::Error::other("keepalived is frozen"));
             }
 
-            if is_held {
-                keepalived.reconfigure(self.configuration(interface))?;
+            // A reload restarts the wait for a silent holder. A board that stands by sends nothing, so it is
+            // reloaded only to listen at a new address.
+            if is_held || has_worked && own != configured {
+                keepalived.reconfigure(self.configuration(&own))?;
+                configured = own;
             }
 
             let is_ready = is_held || has_worked && state != NodeState::Down;

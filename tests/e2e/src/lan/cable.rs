@@ -19,7 +19,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{Instant, sleep_until};
 
-use super::frame::{Mac, mentions, source};
+use super::frame::{Advertisement, Mac, advertisement, mentions, source};
 
 /// The largest payload of a frame.
 pub const MTU_MAX_BYTES: usize = 32_000;
@@ -51,6 +51,8 @@ pub struct Conditions {
     pub unplugged: bool,
     /// The senders whose frames do not reach the board.
     pub blocked: BTreeSet<Mac>,
+    /// The kind of VRRP advertisements that do not reach the board; `None` if all do.
+    pub lost_advertisements: Option<Advertisement>,
     /// The maximum random delay of each frame to the board.
     pub jitter: Duration,
     /// A fixed delay of each frame to the board, as in a queue that another program keeps full.
@@ -86,10 +88,15 @@ impl Cable {
             if conditions.unplugged || conditions.blocked.contains(&source(frame)) {
                 return None;
             }
+            if conditions.lost_advertisements.is_some_and(|lost| advertisement(frame) == Some(lost)) {
+                return None;
+            }
 
             let now = Instant::now();
             if let Some(SlowLink { bits_per_second, queue, loss }) = conditions.link {
-                if busy_until > now + queue || fastrand::f64() < loss {
+                // Access points keep a separate queue for network control, so a full one drops no advertisement.
+                let is_queue_full = busy_until > now + queue && advertisement(frame).is_none();
+                if is_queue_full || fastrand::f64() < loss {
                     return None;
                 }
                 busy_until =

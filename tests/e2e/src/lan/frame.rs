@@ -1,4 +1,5 @@
-//! Parses the parts of an Ethernet frame that the tests need: its sender, and whether it mentions an address.
+//! Parses the parts of an Ethernet frame that the tests need: its sender, whether it is a VRRP advertisement, and
+//! whether it mentions an address.
 
 use std::net::Ipv4Addr;
 
@@ -9,11 +10,30 @@ const ETHERNET_HEADER_BYTES: usize = 14;
 const TYPE_IPV4: [u8; 2] = [0x08, 0x00];
 const TYPE_ARP: [u8; 2] = [0x08, 0x06];
 const PROTOCOL_UDP: u8 = 17;
+const PROTOCOL_VRRP: u8 = 112;
 const MDNS_PORT: [u8; 2] = 5353u16.to_be_bytes();
 
 /// Returns the sender's hardware address, or all zeros if the frame is too short.
 pub fn source(frame: &[u8]) -> Mac {
     frame.get(6..12).and_then(|mac| mac.try_into().ok()).unwrap_or_default()
+}
+
+/// How a VRRP advertisement is addressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Advertisement {
+    Multicast,
+    Unicast,
+}
+
+/// Returns `None` unless the frame is a VRRP advertisement.
+pub fn advertisement(frame: &[u8]) -> Option<Advertisement> {
+    if frame.get(12..ETHERNET_HEADER_BYTES)? != TYPE_IPV4
+        || *frame.get(ETHERNET_HEADER_BYTES + 9)? != PROTOCOL_VRRP
+    {
+        return None;
+    }
+    // The lowest bit of the receiver's hardware address marks a group.
+    Some(if frame[0] & 1 == 1 { Advertisement::Multicast } else { Advertisement::Unicast })
 }
 
 /// Whether the frame is an ARP message about `address`, is sent to or from it, or announces it by mDNS over

@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 pub use avahi::Avahi;
 pub use board::Board;
 pub use cable::SlowLink;
+pub use frame::Advertisement;
 pub use namespace::Namespace;
 
 use board::INTERFACE;

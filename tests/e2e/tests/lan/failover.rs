@@ -1,6 +1,7 @@
 //! Cameras that know only the shared address keep uploading while boards fail. Real keepalived moves the
 //! address; the stage `board` covers its systemd unit. The *holder* is the board that has the address.
 
+mod advertisements;
 mod services;
 mod settings;
 
