@@ -3,6 +3,10 @@
 //! An address is *proven* once a node has answered there with its identity. The *shared* address and name
 //! belong to the whole cluster, and move to another board on failover.
 //!
+//! A node often has several addresses, such as those of a cable and of Wi-Fi. The one with the fastest probe is
+//! preferred until it *fails*: a dial there ends with an error, or takes over a second. A *recheck* is a probe
+//! outside a search, which measures an address, or finds out that a failed one works again.
+//!
 //! Invariants:
 //! - an address counts for a node only after that node answered there. Addresses from mDNS, a list, a caller or
 //!   the file of an earlier run are only candidates to probe;
@@ -17,6 +21,7 @@
 //!   with those that never answered.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     net::IpAddr,
     sync::{Arc, Mutex},
@@ -38,6 +43,9 @@ const OTHER_CLUSTER_PAUSE_MIN: Duration = Duration::from_secs(1);
 const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// During a search, an address at which this node or a reachable member answered last is probed this often.
 const UNLIKELY_PERIOD: Duration = Duration::from_secs(5);
+/// The shortest pause before a failed address is rechecked. The pause grows with the duration of the failure, so
+/// an old lease costs ever fewer probes.
+const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Callers remembered for display. Beyond this number, the least recently seen is evicted.
 const CALLERS_MAX: usize = 32;
 
@@ -50,6 +58,22 @@ pub enum Origin {
     Remembered,
     /// From mDNS or from a caller.
     Heard,
+}
+
+/// A sample of an address's speed. The smaller one is the better: any measurement replaces an estimate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Speed {
+    /// The round trip of a recheck's padded request.
+    Measured(Duration),
+    /// The duration of a whole probe in a search. It depends on the processors as much as on the link.
+    Estimated(Duration),
+}
+
+impl Speed {
+    fn time(self) -> Duration {
+        let (Speed::Measured(time) | Speed::Estimated(time)) = self;
+        time
+    }
 }
 
 /// The candidate addresses of nodes, and the identities that have answered there.
@@ -74,6 +98,8 @@ struct BookState {
     names: BTreeMap<NodeId, String>,
     /// The board that each node said it runs on, also from earlier runs of this node.
     boards: BTreeMap<NodeId, u64>,
+    /// The boot nonce of the process at the other end of the latest stream to each node.
+    boots: BTreeMap<NodeId, u64>,
     /// The time of the last contact with each node.
     contacts: BTreeMap<NodeId, Instant>,
     /// Nodes that asked for this node's identity. What they say about themselves is unproven and only ever
@@ -89,10 +115,30 @@ struct Candidate {
     answer: Option<(Identity, Instant)>,
     /// The node that answered here in an earlier run; cleared by the first answer in this run.
     remembered: Option<NodeId>,
+    /// The address's place among those of that node in the earlier run; 0 was the preferred one.
+    remembered_rank: usize,
+    /// The best sample. The others show only that a board or its link was busy.
+    speed: Option<Speed>,
+    /// The time of the first failure since the address last worked; `None` if it has not failed since.
+    failing_since: Option<Instant>,
+    is_recheck_requested: bool,
     probed_at: Option<Instant>,
     suggested_at: Instant,
     /// How long to wait before asking again, because another cluster answered there.
     pause: Duration,
+}
+
+impl Candidate {
+    /// The node that answered here last, in this run or an earlier one.
+    fn node(&self) -> Option<NodeId> {
+        self.answer.as_ref().map(|(identity, _)| identity.id).or(self.remembered)
+    }
+
+    fn is_due_for_recheck(&self, now: Instant) -> bool {
+        let Some(failing_since) = self.failing_since else { return self.is_recheck_requested };
+        let tried_at = self.probed_at.map_or(failing_since, |probed_at| probed_at.max(failing_since));
+        self.is_recheck_requested || now - tried_at >= (tried_at - failing_since).max(RECHECK_PAUSE_MIN)
+    }
 }
 
 impl AddressBook {
@@ -148,6 +194,10 @@ impl AddressBook {
             origin,
             answer: None,
             remembered: None,
+            remembered_rank: 0,
+            speed: None,
+            failing_since: None,
+            is_recheck_requested: false,
             probed_at: None,
             suggested_at: now,
             pause: Duration::ZERO,
@@ -157,7 +207,7 @@ impl AddressBook {
         self.notify_change();
     }
 
-    /// Adds addresses at which `id` answered in an earlier run of this node.
+    /// Adds addresses at which `id` answered in an earlier run of this node, the preferred one first.
     pub fn restore(
         &self,
         id: NodeId,
@@ -165,10 +215,11 @@ impl AddressBook {
         board: Option<u64>,
         addresses: impl IntoIterator<Item = Address>,
     ) {
-        for address in addresses {
+        for (rank, address) in addresses.into_iter().enumerate() {
             self.suggest(address.clone(), Origin::Remembered);
             if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(&address) {
                 candidate.remembered = Some(id);
+                candidate.remembered_rank = rank;
             }
         }
 
@@ -195,8 +246,12 @@ impl AddressBook {
 
         let Some(candidate) = state.candidates.get_mut(address) else { return };
         let has_changed = candidate.answer.as_ref().is_none_or(|(before, _)| *before != identity);
+        if candidate.node() != Some(identity.id) {
+            candidate.speed = None;
+        }
         candidate.answer = Some((identity, now));
         candidate.remembered = None;
+        candidate.failing_since = None;
         candidate.pause = Duration::ZERO;
         drop(state);
 
@@ -205,11 +260,75 @@ impl AddressBook {
         }
     }
 
+    /// Records how long a successful probe of this address took.
+    pub fn record_speed(&self, address: &Address, sample: Speed) {
+        let mut state = self.state.lock().unwrap();
+        let Some(candidate) = state.candidates.get_mut(address) else { return };
+        if candidate.speed.is_none_or(|best| sample < best) {
+            candidate.speed = Some(sample);
+            drop(state);
+            self.notify_change();
+        }
+    }
+
+    /// Records that a dial of this address has failed, or is overdue.
+    pub fn record_failure(&self, address: &Address) {
+        if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
+            candidate.failing_since.get_or_insert_with(Instant::now);
+        }
+    }
+
+    /// Records that a dial of this address has succeeded, which ends its failure.
+    pub fn record_success(&self, address: &Address) {
+        if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
+            candidate.failing_since = None;
+        }
+    }
+
+    /// Records a new stream to the process `boot` of node `id`, and requests a recheck of all that node's
+    /// addresses: they have all failed if the node was off.
+    pub fn record_stream(&self, id: NodeId, boot: u64) {
+        let mut state = self.state.lock().unwrap();
+        state.boots.insert(id, boot);
+        for candidate in state.candidates.values_mut().filter(|candidate| candidate.node() == Some(id)) {
+            candidate.is_recheck_requested = true;
+            // The speed of an old lease must not count when the current address fails too.
+            if candidate.failing_since.is_some() {
+                candidate.speed = None;
+            }
+        }
+    }
+
+    /// Records that member `id` has announced a change. Requests a recheck of the `announced` addresses, and of
+    /// its known ones: while another address works, nothing else shows that a lease has ended.
+    pub fn record_announcement(&self, id: NodeId, announced: &[Address]) {
+        for (address, candidate) in &mut self.state.lock().unwrap().candidates {
+            candidate.is_recheck_requested |= candidate.node() == Some(id) || announced.contains(address);
+        }
+    }
+
+    /// Returns the next address that is due for a recheck, and marks it as probed. Leaves out the addresses
+    /// for which `is_being_probed` is true.
+    pub fn take_recheck(&self, is_being_probed: impl Fn(&Address) -> bool) -> Option<Address> {
+        let mut state = self.state.lock().unwrap();
+        let now = Instant::now();
+        let (address, candidate) = state
+            .candidates
+            .iter_mut()
+            .filter(|(address, candidate)| candidate.is_due_for_recheck(now) && !is_being_probed(address))
+            .min_by_key(|(_, candidate)| candidate.probed_at)?;
+
+        candidate.is_recheck_requested = false;
+        candidate.probed_at = Some(now);
+        Some(address.clone())
+    }
+
     /// Records that the node at this address belongs to another cluster, or cannot communicate with this one.
     pub fn record_other_cluster(&self, address: &Address) {
         if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
             candidate.answer = None;
             candidate.remembered = None;
+            candidate.failing_since = None;
             candidate.probed_at = Some(Instant::now());
             if candidate.origin != Origin::Fixed {
                 candidate.pause =
@@ -221,6 +340,7 @@ impl AddressBook {
     /// Records that no node of this cluster answered at this address just now.
     pub fn record_no_answer(&self, address: &Address) {
         if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
+            candidate.failing_since.get_or_insert_with(Instant::now);
             candidate.probed_at = Some(Instant::now());
         }
     }
@@ -314,31 +434,36 @@ impl AddressBook {
             .map(|(address, _)| address.clone())
     }
 
-    /// Returns the addresses where a node may be reached: the most recently proven first, shared ones last.
+    /// Returns the addresses where a node may be reached: the fastest first, then those that have failed, and
+    /// shared ones last.
     pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
         let state = self.state.lock().unwrap();
-        let mut addresses: Vec<(Option<Instant>, Address)> = Vec::new();
-        for (address, candidate) in &state.candidates {
-            match &candidate.answer {
-                Some((identity, at)) if identity.id == id => addresses.push((Some(*at), address.clone())),
-                None if candidate.remembered == Some(id) => addresses.push((None, address.clone())),
-                _ => {}
-            }
-        }
+        let mut candidates: Vec<_> =
+            state.candidates.iter().filter(|(_, candidate)| candidate.node() == Some(id)).collect();
 
-        addresses.sort_by_key(|(proven_at, address)| {
-            (address.is_shared(&state.floating), std::cmp::Reverse(*proven_at))
+        candidates.sort_by_cached_key(|(address, candidate)| {
+            let answer = candidate.answer.as_ref();
+            // A copy of the node's card answers with the same id, and may be faster.
+            let is_other_process = state
+                .boots
+                .get(&id)
+                .is_some_and(|boot| answer.is_none_or(|(identity, _)| identity.boot != *boot));
+            (
+                address.is_shared(&state.floating),
+                candidate.failing_since.is_some(),
+                is_other_process,
+                candidate.speed.map_or(Duration::MAX, Speed::time),
+                Reverse(answer.map(|(_, at)| *at)),
+                candidate.remembered_rank,
+            )
         });
-        addresses.into_iter().map(|(_, address)| address).collect()
+        candidates.into_iter().map(|(address, _)| address.clone()).collect()
     }
 
     /// Whether a node has answered at this IP address, on any port.
     pub fn has_node_at(&self, address: IpAddr) -> bool {
         let state = self.state.lock().unwrap();
-        let mut proven = state
-            .candidates
-            .iter()
-            .filter(|(_, candidate)| candidate.answer.is_some() || candidate.remembered.is_some());
+        let mut proven = state.candidates.iter().filter(|(_, candidate)| candidate.node().is_some());
         proven.any(|(other, _)| other.is_at(address))
     }
 
@@ -384,7 +509,8 @@ impl AddressBook {
         self.state.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
     }
 
-    /// Subscribes to a counter that grows when an address is added, or answers with a changed identity.
+    /// Subscribes to a counter that grows when an address is added, answers with a changed identity, or
+    /// answers faster than before.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
@@ -413,6 +539,128 @@ mod tests {
             board: None,
             level: 0,
         }
+    }
+
+    fn address(host: u8) -> Address {
+        Address::from(format!("10.0.0.{host}:7"))
+    }
+
+    /// Records that node 2 has answered a probe at `address` after `time_ms`.
+    fn answer(book: &AddressBook, address: &Address, time_ms: u64) {
+        book.suggest(address.clone(), Origin::Heard);
+        book.record_identity(address, identity(2, "pi2"));
+        book.record_speed(address, Speed::Measured(Duration::from_millis(time_ms)));
+    }
+
+    /// Asserts the order of node 2's addresses.
+    #[track_caller]
+    fn assert_order<const N: usize>(book: &AddressBook, expected: [&Address; N]) {
+        assert_eq!(book.addresses_of(NodeId(2)), expected.map(Address::clone));
+    }
+
+    #[test]
+    fn fastest_address_is_first_until_it_fails() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [wifi, cable] = [1, 2].map(address);
+        answer(&book, &cable, 5);
+        answer(&book, &wifi, 50);
+        answer(&book, &cable, 500);
+        answer(&book, &wifi, 50);
+        assert_order(&book, [&cable, &wifi]);
+
+        book.record_failure(&cable);
+        assert_order(&book, [&wifi, &cable]);
+        book.record_success(&cable);
+        assert_order(&book, [&cable, &wifi]);
+
+        // The board is off.
+        book.record_no_answer(&cable);
+        book.record_no_answer(&wifi);
+        assert_order(&book, [&cable, &wifi]);
+    }
+
+    #[test]
+    fn measurement_replaces_a_lucky_estimate() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [wifi, cable] = [1, 2].map(address);
+        answer(&book, &cable, 5);
+        book.suggest(wifi.clone(), Origin::Heard);
+        book.record_identity(&wifi, identity(2, "pi2"));
+        book.record_speed(&wifi, Speed::Estimated(Duration::from_millis(1)));
+        assert_order(&book, [&wifi, &cable]);
+
+        answer(&book, &wifi, 50);
+        book.record_speed(&wifi, Speed::Estimated(Duration::from_millis(1)));
+        assert_order(&book, [&cable, &wifi]);
+    }
+
+    #[test]
+    fn new_lease_outranks_a_faster_old_one_for_good() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [old, new] = [1, 2].map(address);
+        answer(&book, &old, 5);
+        book.record_failure(&old);
+        answer(&book, &new, 50);
+        assert_order(&book, [&new, &old]);
+
+        book.record_stream(NodeId(2), 1);
+        book.record_failure(&new);
+        assert_order(&book, [&new, &old]);
+    }
+
+    #[test]
+    fn faster_clone_does_not_outrank_the_node() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [clone, original] = [1, 2].map(address);
+        answer(&book, &original, 50);
+        book.record_stream(NodeId(2), 1);
+        answer(&book, &clone, 5);
+        book.record_identity(&clone, Identity { boot: 2, ..identity(2, "pi2") });
+        assert_order(&book, [&original, &clone]);
+    }
+
+    #[test]
+    fn order_of_an_earlier_run_is_kept() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [wifi, cable] = [1, 2].map(address);
+        book.restore(NodeId(2), "pi2".into(), None, [cable.clone(), wifi.clone()]);
+        assert_order(&book, [&cable, &wifi]);
+    }
+
+    #[test]
+    fn stream_and_announcement_request_one_recheck() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let rechecks = || Vec::from_iter(std::iter::from_fn(|| book.take_recheck(|_| false)));
+        let [known, new] = [1, 2].map(address);
+        answer(&book, &known, 5);
+        book.suggest(new.clone(), Origin::Heard);
+        assert_eq!(rechecks(), []);
+
+        book.record_announcement(NodeId(2), std::slice::from_ref(&new));
+        assert_eq!(book.take_recheck(|_| true), None);
+        assert_eq!(rechecks(), [known.clone(), new]);
+
+        book.record_stream(NodeId(2), 1);
+        assert_eq!(rechecks(), [known]);
+    }
+
+    #[test]
+    fn failed_address_is_rechecked_ever_more_rarely() {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        answer(&book, &address(1), 5);
+        book.record_failure(&address(1));
+
+        let mut candidate = book.state.lock().unwrap().candidates.remove(&address(1)).unwrap();
+        let failed_at = candidate.failing_since.unwrap();
+        let mut recheck_times = Vec::new();
+        for halves in 0..40 {
+            let now = failed_at + RECHECK_PAUSE_MIN * halves / 2;
+            if candidate.is_due_for_recheck(now) {
+                candidate.probed_at = Some(now);
+                recheck_times.push(now - failed_at);
+            }
+        }
+        assert_eq!(recheck_times, [1, 2, 4, 8, 16].map(|factor| RECHECK_PAUSE_MIN * factor));
     }
 
     #[test]

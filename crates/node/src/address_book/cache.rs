@@ -75,10 +75,14 @@ impl AddressCache {
             current.insert(id.to_string(), member);
         }
 
-        // The order of addresses changes with every answer; that alone is not worth a write to a card.
+        // The next run dials the preferred address first. The order of the others is not worth a write to a card.
         let sorted = |members: &BTreeMap<String, Member>| {
             let mut members = members.clone();
-            members.values_mut().for_each(|member| member.addresses.sort());
+            for member in members.values_mut() {
+                if let [_preferred, others @ ..] = &mut member.addresses[..] {
+                    others.sort();
+                }
+            }
             members
         };
         if sorted(&current) != sorted(&self.written) {

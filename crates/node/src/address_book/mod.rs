@@ -7,7 +7,7 @@ mod clones;
 mod streams;
 
 pub use address::Address;
-pub use book::{AddressBook, Origin};
+pub use book::{AddressBook, Origin, Speed};
 pub use cache::AddressCache;
 pub(crate) use clones::CloneSuspects;
 pub use streams::PeerStreams;

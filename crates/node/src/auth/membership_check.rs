@@ -134,7 +134,7 @@ async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
     let PeerConnection { mut client, .. } =
         dial(&node.tls, address).await.map_err(|_| Reason::UnknownNode)?;
     let me = crate::convert::identity_to_wire(&node.identity());
-    let answer = client.identify(wire::IdentifyRequest { me: Some(me) }).await;
+    let answer = client.identify(wire::IdentifyRequest { me: Some(me), ..Default::default() }).await;
     let answer = answer.map_err(|status| details::read(status.details()).unwrap_or_default().reason())?;
     let other = answer.into_inner().me.ok_or(Reason::Malformed)?;
     crate::convert::identity_from_wire(other).map_err(|_| Reason::Malformed)

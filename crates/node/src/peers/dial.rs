@@ -17,7 +17,7 @@ use trust::Principal;
 
 use crate::{
     Node,
-    address_book::Address,
+    address_book::{Address, AddressBook},
     local_blobs::push_links::PushLink,
     net::{
         socket::{PING_TIMEOUT, PeerSocket},
@@ -120,11 +120,34 @@ async fn while_alive<T>(is_alive: impl Fn() -> bool, dial: impl Future<Output = 
     }
 }
 
+/// Waits for a dial of `address`, and records its outcome in the book. A dial that takes over [`REDIAL_PERIOD`]
+/// counts as failed until it succeeds, so that later requests need not wait for a silent address.
+pub(super) async fn record_outcome<T, E>(
+    book: &AddressBook,
+    address: &Address,
+    dial: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let mut dial = pin!(dial);
+    let result = match timeout(REDIAL_PERIOD, &mut dial).await {
+        Ok(result) => result,
+        Err(_) => {
+            book.record_failure(address);
+            dial.await
+        }
+    };
+
+    match result {
+        Ok(_) => book.record_success(address),
+        Err(_) => book.record_failure(address),
+    }
+    result
+}
+
 /// Opens a separate connection for blobs, so that a heartbeat never waits behind one. Fails if the
 /// certificate at `address` names another node than `id`.
-async fn dial_for_blobs(node: &Node, address: Address, id: NodeId) -> Result<PushLink, DialError> {
-    let connection = while_alive(|| is_in_contact(node, id), dial(&node.tls, &address)).await;
-    let connection = connection.ok_or_else(|| DialError::no_answer(&address))??;
+async fn dial_for_blobs(node: &Node, address: &Address, id: NodeId) -> Result<PushLink, DialError> {
+    let connection = while_alive(|| is_in_contact(node, id), dial(&node.tls, address)).await;
+    let connection = connection.ok_or_else(|| DialError::no_answer(address))??;
     match connection.proven_id {
         Some(other) if other != id => Err(DialError {
             address: address.to_string(),
@@ -137,7 +160,10 @@ async fn dial_for_blobs(node: &Node, address: Address, id: NodeId) -> Result<Pus
 
 /// Dials a node for blobs at each of its known addresses.
 pub fn dial_links(node: &Node, id: NodeId) -> Staggered<'_, Result<PushLink, DialError>> {
-    Staggered::new(node.book.addresses_of(id).into_iter().map(|address| dial_for_blobs(node, address, id)))
+    let dial_address = |address: Address| async move {
+        record_outcome(&node.book, &address, dial_for_blobs(node, &address, id)).await
+    };
+    Staggered::new(node.book.addresses_of(id).into_iter().map(dial_address))
 }
 
 /// Connects to a node for blobs, at the known address that answers first. The error is the last one; `None` if
@@ -179,14 +205,20 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
 pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
     let dial_address = |address: Address| async move {
         let dials = race_dials(|| connect(&node.tls, &address, identity, identity));
-        while_alive(|| is_in_contact(node, id), dials).await.flatten()
+        let channel = async {
+            match while_alive(|| is_in_contact(node, id), dials).await.flatten() {
+                Some(Ok((channel, proven_id))) if proven_id.is_none_or(|proven_id| proven_id == id) => {
+                    Ok(channel)
+                }
+                _ => Err(()),
+            }
+        };
+        record_outcome(&node.book, &address, channel).await
     };
 
     let mut connections = Staggered::new(node.book.addresses_of(id).into_iter().map(dial_address));
     while let Some(connection) = connections.next().await {
-        if let Some(Ok((channel, proven_id))) = connection
-            && proven_id.is_none_or(|proven_id| proven_id == id)
-        {
+        if let Ok(channel) = connection {
             return Some(channel);
         }
     }
@@ -250,6 +282,22 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
+
+    #[tokio::test]
+    async fn an_overdue_address_is_last_until_its_dial_succeeds() {
+        let book = AddressBook::new(NodeId(1), config::FailoverConfig::default());
+        let [first, second] = ["10.0.0.1:7", "10.0.0.2:7"].map(|text| Address::from(text.to_owned()));
+        book.restore(NodeId(2), "pi2".into(), None, [first.clone(), second.clone()]);
+
+        let slow_dial = async {
+            while book.addresses_of(NodeId(2))[0] != second {
+                sleep(REDIAL_PERIOD / 10).await;
+            }
+            Ok::<(), ()>(())
+        };
+        timeout(DIAL_TIMEOUT, record_outcome(&book, &first, slow_dial)).await.unwrap().unwrap();
+        assert_eq!(book.addresses_of(NodeId(2))[0], first);
+    }
 
     #[tokio::test]
     async fn a_slow_dial_goes_on_only_to_a_live_member() {

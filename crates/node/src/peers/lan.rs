@@ -12,6 +12,7 @@ use std::{
 
 use config::Listen;
 use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State};
+use raft::NodeId;
 
 use super::{
     clones,
@@ -134,8 +135,12 @@ async fn announce_and_browse(
                     clones::suspect_announced_addresses(node, sighting.addresses);
                 }
                 Some(Event::Seen(sighting)) => {
-                    for address in sighting.addresses {
-                        node.book.suggest(Address::from(address), Origin::Heard);
+                    let addresses: Vec<_> = sighting.addresses.into_iter().map(Address::from).collect();
+                    for address in &addresses {
+                        node.book.suggest(address.clone(), Origin::Heard);
+                    }
+                    if sighting.record.cluster_id.is_some() {
+                        node.book.record_announcement(NodeId(sighting.record.node_id), &addresses);
                     }
                 }
                 // A goodbye never removes a node: a member that stops announcing itself is still a member.

@@ -19,12 +19,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{
     DialError, PeerConnection,
     backlog::{Backlog, FRAME_MESSAGES},
-    dial,
+    dial::{dial, record_outcome},
 };
 use crate::{
     Node,
     address_book::Address,
-    convert::PROTOCOL_VERSION,
+    convert::{Identity, PROTOCOL_VERSION},
     engine::Inbox,
     events,
     net::traffic::{Traffic, unless_stalled},
@@ -61,7 +61,10 @@ impl Dials {
         if self.addresses.insert(address.clone()) {
             let node = node.clone();
             let address = address.clone();
-            self.tasks.spawn(async move { (address.clone(), dial(&node.tls, &address).await) });
+            self.tasks.spawn(async move {
+                let connection = record_outcome(&node.book, &address, dial(&node.tls, &address)).await;
+                (address, connection)
+            });
         }
 
         let (address, connection) = timeout(REDIAL_PERIOD, self.tasks.join_next()).await.ok()??.ok()?;
@@ -91,7 +94,7 @@ impl Link {
                     }
                 }
 
-                // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where addresses
+                // Skips the remaining addresses if another one is preferred by now. Where addresses
                 // change every day, many are known, and each attempt costs a second.
                 if self.node.book.addresses_of(self.peer).first() != addresses.first() {
                     break;
@@ -137,13 +140,14 @@ impl Link {
                 crate::convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
 
             let is_other_node = identity.id != self.peer;
-            let level = identity.level;
+            let Identity { level, boot, .. } = identity;
             if proven_id.is_none_or(|proven_id| proven_id == identity.id) {
                 self.node.book.record_identity(address, identity);
             }
             if is_other_node {
                 Err("another node answers there now".to_owned())
             } else {
+                self.node.book.record_stream(self.peer, boot);
                 Ok((welcomes, level, traffic))
             }
         })

@@ -7,6 +7,9 @@
 //!
 //! A search probes every known address within a bounded time, whoever answered there last. The last answer
 //! only decides how often; see the address book. While all members are in contact, none of them searches.
+//!
+//! A member also makes the *rechecks* that the address book asks for. It starts one in each round, so that they
+//! do not slow each other down, and their durations show which address is the fastest.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -15,10 +18,20 @@ use proto::{
     v1::{self as wire, Reason},
 };
 use raft::NodeId;
-use tokio::{task::JoinSet, time::timeout};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, timeout},
+};
 
-use super::{DIAL_TIMEOUT, PeerConnection, dial};
-use crate::{Node, address_book::Address, convert::Identity};
+use super::{
+    DIAL_TIMEOUT, PeerConnection,
+    dial::{dial, record_outcome},
+};
+use crate::{
+    Node,
+    address_book::{Address, Speed},
+    convert::Identity,
+};
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
 const FORMED_PERIOD: Duration = Duration::from_millis(250);
@@ -30,6 +43,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 const PATIENT_PROBES_MAX: usize = 8;
 /// Maximum number of addresses probed to identify one node.
 const ADDRESSES_MAX: usize = 4;
+/// The padding of a recheck's request. Without it, a slow link adds less to a probe than a busy processor does.
+const PADDING_BYTES: usize = 8 << 10;
 /// A member that is silent for this long is searched for.
 const MISSING_AFTER: Duration = Duration::from_secs(1);
 
@@ -50,11 +65,16 @@ pub async fn locate(node: Arc<Node>) {
         } else {
             node.book.due_for_probe(UNFORMED_PERIOD, |_| true)
         };
+        let recheck =
+            if is_formed { node.book.take_recheck(|address| in_progress.contains(address)) } else { None };
 
-        for address in due {
+        let recheck = recheck.map(|address| (address, Purpose::Recheck));
+        for (address, purpose) in
+            recheck.into_iter().chain(due.into_iter().map(|address| (address, Purpose::Search)))
+        {
             if in_progress.insert(address.clone()) {
                 let limit = if probes.len() < PATIENT_PROBES_MAX { DIAL_TIMEOUT } else { PROBE_TIMEOUT };
-                probes.spawn(probe_and_record(node.clone(), address, limit));
+                probes.spawn(probe_and_record(node.clone(), address, purpose, limit));
             }
         }
 
@@ -84,10 +104,16 @@ pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -
 /// Returns the identity of the node at an address; `None` if none answers in time, or it belongs to another
 /// cluster.
 pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
-    match timeout(PROBE_TIMEOUT, exchange_identities(node, address)).await {
-        Ok(ProbeResult::Node(identity)) => Some(identity),
+    match timeout(PROBE_TIMEOUT, exchange_identities(node, address, Purpose::Search)).await {
+        Ok(ProbeResult::Node(identity, _)) => Some(identity),
         _ => None,
     }
+}
+
+#[derive(Clone, Copy)]
+enum Purpose {
+    Search,
+    Recheck,
 }
 
 /// The result of probing an address.
@@ -95,29 +121,41 @@ enum ProbeResult {
     NoAnswer,
     /// The other end belongs to another cluster, as far as this node knows.
     Untrusted,
-    Node(Identity),
+    Node(Identity, Speed),
 }
 
 /// Probes an address for up to `limit`, records the result, and returns the address.
-async fn probe_and_record(node: Arc<Node>, address: Address, limit: Duration) -> Address {
-    match timeout(limit, exchange_identities(&node, &address)).await.unwrap_or(ProbeResult::NoAnswer) {
+async fn probe_and_record(node: Arc<Node>, address: Address, purpose: Purpose, limit: Duration) -> Address {
+    match timeout(limit, exchange_identities(&node, &address, purpose)).await.unwrap_or(ProbeResult::NoAnswer)
+    {
         ProbeResult::NoAnswer => node.book.record_no_answer(&address),
         ProbeResult::Untrusted => node.book.record_other_cluster(&address),
-        ProbeResult::Node(identity) => node.book.record_identity(&address, identity),
+        ProbeResult::Node(identity, speed) => {
+            node.book.record_identity(&address, identity);
+            node.book.record_speed(&address, speed);
+        }
     }
     address
 }
 
 /// Calls `Identify` at an address. If a proven peer responds that this node was removed, records that claim.
-async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
-    let PeerConnection { mut client, proven_id, .. } = match dial(&node.tls, address).await {
+async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -> ProbeResult {
+    let dialled_at = Instant::now();
+    let connection = record_outcome(&node.book, address, dial(&node.tls, address)).await;
+    let PeerConnection { mut client, proven_id, .. } = match connection {
         Ok(connection) => connection,
         Err(error) if error.is_untrusted => return ProbeResult::Untrusted,
         Err(_) => return ProbeResult::NoAnswer,
     };
 
     let me = crate::convert::identity_to_wire(&node.identity());
-    let answer = match client.identify(wire::IdentifyRequest { me: Some(me) }).await {
+    let padding = match purpose {
+        Purpose::Search => Vec::new(),
+        Purpose::Recheck => vec![0; PADDING_BYTES],
+    };
+    let sent_at = Instant::now();
+    let answer = match client.identify(wire::IdentifyRequest { me: Some(me), padding: padding.into() }).await
+    {
         Ok(answer) => {
             answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
         }
@@ -134,12 +172,17 @@ async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
         }
     };
 
+    let speed = match purpose {
+        Purpose::Search => Speed::Estimated(dialled_at.elapsed()),
+        Purpose::Recheck => Speed::Measured(sent_at.elapsed()),
+    };
+
     // An identity that contradicts the certificate counts as no answer.
     match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
         Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
             ProbeResult::Untrusted
         }
-        Some(identity) => ProbeResult::Node(identity),
+        Some(identity) => ProbeResult::Node(identity, speed),
         None => ProbeResult::NoAnswer,
     }
 }

@@ -93,7 +93,10 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
     let blob = v1::PullBlobRequest { cluster_id, from: me, hash: vec![7; 32].into(), offset: 0, length: 0 };
 
     vec![
-        probe("Raft.Identify", raft.identify(v1::IdentifyRequest { me: Some(identity) }).await),
+        probe(
+            "Raft.Identify",
+            raft.identify(v1::IdentifyRequest { me: Some(identity), ..Default::default() }).await,
+        ),
         // The result is the answer to the hello. The messages after it are sent in any case.
         probe("Raft.Converse", raft.converse(tokio_stream::iter(frames)).await),
         probe("Raft.PushBlob", raft.push_blob(once(push)).await),

@@ -52,6 +52,19 @@ impl Board {
             .expect("an interface takes an address");
     }
 
+    /// Takes over the interface and the address of the unused board `spare`, as `wlan0`. The conditions of `spare`
+    /// then apply to that interface. As with NetworkManager, the board sends by its cable while that is up.
+    pub fn add_wifi(&self, spare: &Board) -> io::Result<()> {
+        let rename = format!("link set {INTERFACE} down\nlink set {INTERFACE} name wlan0\n");
+        spare.network.ip(&format!("{rename}link set wlan0 netns {}\n", self.network.path()))?;
+
+        // Each interface answers ARP only for its own address, so that an address stands for one link.
+        self.network.run(|| std::fs::write("/proc/sys/net/ipv4/conf/all/arp_ignore", "1"))?;
+        self.network.run(|| std::fs::write("/proc/sys/net/ipv4/conf/all/arp_announce", "2"))?;
+        let address = format!("{}/{}", spare.address, super::PREFIX_BITS);
+        self.network.ip(&format!("link set wlan0 up\naddr add {address} brd + dev wlan0 metric 600\n"))
+    }
+
     /// Drops all frames from and to this board for a while.
     pub async fn drop_out(&self, duration: Duration) {
         self.conditions().unplugged = true;

@@ -16,6 +16,7 @@ mod mdns_spoofing;
 mod membership;
 mod partitions;
 mod plain_calls;
+mod preferred_address;
 mod router;
 mod shared_name;
 mod slow_disks;

@@ -1,0 +1,93 @@
+//! A board has several addresses, at once or one after the other. The others use the fastest one that works.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use e2e::{Cluster, Lan, Noise, eventually, on_lan};
+
+const LIMIT_S: u64 = 60;
+/// The board whose addresses change, and the one that sends to it.
+const RECEIVER: usize = 2;
+const SENDER: usize = 0;
+/// The delay of the slower address, which is long enough to stand out on a busy machine.
+const DELAY: Duration = Duration::from_millis(200);
+const FILE_BYTES: u64 = 500_000;
+
+#[test]
+#[ignore = "end-to-end"]
+fn cable_is_preferred_to_wifi_unless_it_is_pulled() {
+    on_lan(4, async |lan| {
+        let mut cluster = closed_cluster("lan-cable", &lan).await;
+        let [board, wifi] = [&lan.boards[RECEIVER], &lan.boards[3]];
+        wifi.conditions().delay = DELAY;
+        board.add_wifi(wifi).unwrap();
+        has_order(&cluster, [board.address, wifi.address]).await;
+
+        // After a restart, both addresses have failed, and the slower one answers last.
+        cluster.nodes[RECEIVER].kill();
+        cluster.nodes[RECEIVER].start();
+        has_order(&cluster, [board.address, wifi.address]).await;
+        wifi.conditions().arrived_bytes = 0;
+        replicate(&cluster, 1).await;
+        assert!(wifi.conditions().arrived_bytes < FILE_BYTES, "the file has crossed the Wi-Fi");
+
+        board.network.ip("link set eth0 down\n").unwrap();
+        cluster.nodes[RECEIVER].host = wifi.address.to_string();
+        has_order(&cluster, [wifi.address, board.address]).await;
+        replicate(&cluster, 2).await;
+
+        board.network.ip("link set eth0 up\n").unwrap();
+        has_order(&cluster, [board.address, wifi.address]).await;
+        cluster.assert_no_panics();
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn new_lease_is_preferred_to_a_faster_silent_one() {
+    on_lan(3, async |mut lan| {
+        let mut cluster = closed_cluster("lan-lease", &lan).await;
+        let board = &mut lan.boards[RECEIVER];
+        let [old, new] = [board.address, Ipv4Addr::new(10, 77, 0, 33)];
+        has_order(&cluster, [old]).await;
+
+        board.conditions().delay = DELAY;
+        board.move_to(new);
+        cluster.nodes[RECEIVER].host = new.to_string();
+        has_order(&cluster, [new, old]).await;
+        replicate(&cluster, 1).await;
+        cluster.assert_no_panics();
+    });
+}
+
+async fn closed_cluster(test: &str, lan: &Lan) -> Cluster {
+    lan.boards.iter().for_each(|board| board.disable_ipv6());
+    let mut cluster = Cluster::on_lan(test, &lan.boards[..3]);
+    cluster.close(3).await;
+    cluster
+}
+
+/// Waits until the sender lists these IPv4 addresses of the receiver, in this order.
+async fn has_order<const N: usize>(cluster: &Cluster, expected: [Ipv4Addr; N]) {
+    let receiver = &cluster.nodes[RECEIVER];
+    let listed = async || -> Vec<Ipv4Addr> {
+        let members = cluster.statuses().await.swap_remove(SENDER).unwrap_or_default().members;
+        let addresses =
+            members.iter().filter(|member| member.name == receiver.name).flat_map(|member| &member.addresses);
+        addresses.filter_map(|address| address.split_once(':')?.0.parse().ok()).collect()
+    };
+    eventually(LIMIT_S, &format!("the order is {expected:?}"), listed, |listed| *listed == expected).await;
+}
+
+/// Uploads the `number`th file on the sender, and waits until the receiver has it.
+async fn replicate(cluster: &Cluster, number: usize) {
+    let file = cluster.path().join("file");
+    std::fs::write(&file, Noise::new(number as u64, FILE_BYTES).into_bytes()).unwrap();
+    let upload = async || {
+        cluster.nodes[SENDER].local_cli(&["upload", &format!("file{number}"), file.to_str().unwrap()])
+    };
+    eventually(LIMIT_S, "the file is stored", upload, |output| output.status.success()).await;
+
+    let count = async || cluster.nodes[RECEIVER].blobs().len();
+    eventually(LIMIT_S, "the receiver has the file", count, |count| *count == number).await;
+}
