@@ -244,6 +244,12 @@ impl Client {
         Survey::take_patiently(&self.pool, time, time_max).await
     }
 
+    /// On a board, extends `survey` by up to `time` for the silent members whose heartbeats arrive.
+    #[doc(hidden)]
+    pub async fn wait_for_heard_members(&self, survey: &mut Survey, time: Duration) {
+        survey.wait_for_heard_members(&self.pool, time).await;
+    }
+
     /// Sends a write with retries, so that it takes effect at most once. All attempts carry the same session
     /// and serial number, unless the cluster has forgotten the session.
     async fn write<T>(

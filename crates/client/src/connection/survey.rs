@@ -2,16 +2,20 @@
 //!
 //! The first answer shows how slow the link is, and the other nodes get twice as long. Once somebody has
 //! answered over a fast link, a board without power therefore costs only `DIAL_PATIENCE`.
+//!
+//! On a board, the first answer comes from the board itself, and says nothing about the link. There a survey can
+//! be extended for the members that are *heard*: a node reports that their heartbeats arrive.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dial::REDIAL_PERIOD;
 use discovery::Peer;
-use proto::v1::{StatusRequest, StatusResponse};
+use proto::v1::{Member, StatusRequest, StatusResponse};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::connection::attempt::call_until;
 use crate::connection::dialing::{DIAL_PATIENCE, Dial};
@@ -25,6 +29,11 @@ use crate::survey::Survey;
 const FURTHER_ROUNDS: usize = 2;
 /// How often a round checks whether the remaining nodes are still worth waiting for.
 const CHECK_PERIOD: Duration = Duration::from_millis(25);
+/// A member is heard if its last contact is more recent than this. A follower reports just this value for a
+/// member to which it merely has a stream.
+const HEARD_WITHIN_MS: u64 = 2_000;
+/// The pause before a node is asked again whom it hears.
+const REFRESH_PAUSE: Duration = Duration::from_millis(250);
 
 /// A survey in progress.
 struct Surveyor<'a> {
@@ -67,24 +76,74 @@ impl Survey {
             asked.extend(further);
         }
 
-        let mut survey = surveyor.survey;
-        survey.answers.sort_by_key(|(_, status)| status.node_id);
-        survey.silent.sort_by(|(a, _), (b, _)| a.cmp(b));
-        survey
+        surveyor.survey.sort();
+        surveyor.survey
+    }
+
+    /// Goes on waiting for the silent members while they are heard, for up to `time`. Does nothing unless a node
+    /// on this machine has answered: from elsewhere, a member may be out of reach although the others hear it.
+    pub(crate) async fn wait_for_heard_members(&mut self, pool: &Arc<Pool>, time: Duration) {
+        if !self.answers.iter().any(|(peer, _)| is_this_machine(peer)) {
+            return;
+        }
+
+        let deadline = Instant::now() + time;
+        let query = |peer: Peer, pause: Duration| {
+            let pool = pool.clone();
+            async move {
+                sleep(pause).await;
+                let result = fetch_status(&pool, &peer, deadline).await;
+                (peer, result)
+            }
+        };
+
+        // An address that has refused the connection is not slow.
+        let mut slow: BTreeSet<Peer> = self.silent.iter().map(|(peer, _)| peer.clone()).collect();
+        slow.retain(|peer| pool.running_dial(peer, 0).is_some() || pool.connection(peer, 0).is_some());
+
+        // The nodes that have answered are asked over and over, to notice when a member is no longer heard.
+        let peers = slow.iter().chain(self.answers.iter().map(|(peer, _)| peer));
+        let mut queries: JoinSet<_> = peers.map(|peer| query(peer.clone(), Duration::ZERO)).collect();
+
+        while !self.addresses_of_silent_members(is_heard).is_disjoint(&slow) {
+            let Ok(Some(joined)) = timeout_at(deadline, queries.join_next()).await else { break };
+            let (peer, result) = joined.expect("asking a node does not panic");
+
+            if result.is_ok() {
+                queries.spawn(query(peer.clone(), REFRESH_PAUSE));
+            }
+            if slow.remove(&peer) {
+                self.record(peer, result);
+            } else if let Ok(status) = result
+                && let Some((_, known)) =
+                    self.answers.iter_mut().find(|(_, known)| known.node_id == status.node_id)
+            {
+                *known = status;
+            }
+        }
+
+        self.sort();
+    }
+
+    fn sort(&mut self) {
+        self.answers.sort_by_key(|(_, status)| status.node_id);
+        self.silent.sort_by(|(a, _), (b, _)| a.cmp(b));
     }
 
     /// Returns the addresses of the members that have not answered, except those in `asked`.
     fn further_addresses(&self, asked: &[Peer]) -> Vec<Peer> {
+        self.addresses_of_silent_members(|_| true).into_iter().filter(|peer| !asked.contains(peer)).collect()
+    }
+
+    /// Returns the addresses of the members that have not answered, from the reports that `is_wanted` accepts.
+    fn addresses_of_silent_members(&self, is_wanted: fn(&Member) -> bool) -> BTreeSet<Peer> {
         let answering_ids: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
         let members = self.answers.iter().flat_map(|(_, status)| &status.members);
-        let addresses = members
-            .filter(|member| !answering_ids.contains(&member.node_id))
-            .flat_map(|member| &member.addresses);
-        let further: BTreeSet<Peer> = addresses
+        members
+            .filter(|member| !answering_ids.contains(&member.node_id) && is_wanted(member))
+            .flat_map(|member| &member.addresses)
             .filter_map(|address| address.parse().ok())
-            .filter(|peer| !asked.contains(peer))
-            .collect();
-        Vec::from_iter(further)
+            .collect()
     }
 
     /// Records the result at `peer`, in place of an earlier failure. A node that answers at several addresses is
@@ -157,6 +216,15 @@ impl Surveyor<'_> {
     }
 }
 
+fn is_heard(member: &Member) -> bool {
+    member.last_contact_ms.is_some_and(|ms| ms < HEARD_WITHIN_MS)
+}
+
+fn is_this_machine(peer: &Peer) -> bool {
+    // Only a local address can be bound.
+    peer.host.parse::<IpAddr>().is_ok_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
+}
+
 /// Asks one node for its current status. Reconnects once if the pooled connection has ended.
 async fn fetch_status(pool: &Arc<Pool>, peer: &Peer, deadline: Instant) -> Result<StatusResponse, NodeError> {
     if let Some(node) = pool.connection(peer, 0) {
@@ -173,4 +241,29 @@ async fn fetch_status(pool: &Arc<Pool>, peer: &Peer, deadline: Instant) -> Resul
 
     // A new connection begins with the node's status.
     Ok(pool.dial(peer, 0).result().await?.identity.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_silent_member_with_recent_contact_is_awaited() {
+        let member = |node_id: u64, last_contact_ms| Member {
+            node_id,
+            addresses: vec![format!("pi{node_id}:7")],
+            last_contact_ms,
+            ..Member::default()
+        };
+        let members = vec![
+            member(1, Some(0)),
+            member(2, Some(HEARD_WITHIN_MS - 1)),
+            member(3, Some(HEARD_WITHIN_MS)),
+            member(4, None),
+        ];
+        let status = StatusResponse { node_id: 1, members, ..StatusResponse::default() };
+        let survey = Survey { answers: vec![("pi1:7".parse().unwrap(), status)], silent: Vec::new() };
+
+        assert_eq!(survey.addresses_of_silent_members(is_heard), BTreeSet::from(["pi2:7".parse().unwrap()]));
+    }
 }

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod avahi;
+mod busy_status;
 mod clones;
 mod credentials;
 mod dropped_ipv6;

@@ -8,6 +8,7 @@ mod json;
 
 use discovery::DEFAULT_PORT;
 use proto::v1::DiskUsage;
+use tokio::time::Instant;
 
 use crate::{
     alerts,
@@ -46,13 +47,18 @@ pub struct Status {
 }
 
 pub async fn status(args: Status, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let SurveyResult { survey, caveat, client } = match survey_all_or_local(settings).await {
+    let started = Instant::now();
+    let SurveyResult { mut survey, caveat, client } = match survey_all_or_local(settings).await {
         Err(error) if args.check && error.kind == Kind::NotExecuted => {
             console.fail(&error);
             return Ok(Exit::Unavailable);
         }
         result => result?,
     };
+    if let Some(client) = &client {
+        let time_left = settings.options().timeout.saturating_sub(started.elapsed());
+        client.wait_for_heard_members(&mut survey, time_left).await;
+    }
 
     let mut view = ClusterView::of(&survey);
     // A board that belongs to no cluster needs no caveat, because no other node would know more.
