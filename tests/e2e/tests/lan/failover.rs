@@ -2,6 +2,7 @@
 //! address; the stage `board` covers its systemd unit. The *holder* is the board that has the address.
 
 mod advertisements;
+mod busy_link;
 mod services;
 mod settings;
 
