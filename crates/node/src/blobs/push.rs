@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// How many chunks may wait for the connection.
-const CHUNKS_QUEUED: usize = 2;
+const CHUNKS_QUEUED: usize = 4;
 /// A peer that accepts no data for this long is dropped from the transfer. The upload sends it the file
 /// again while a quorum is missing; otherwise the peer fetches the blob later by itself.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
