@@ -330,3 +330,21 @@ fn watch_keeps_renamed_files_that_are_too_old() {
     assert!(node.value(b"x/old/1").is_some() && node.value(b"x/old/2").is_some());
     stop(&user, &node, child);
 }
+
+#[test]
+fn a_picture_in_a_new_folder_passes_a_folder_with_a_video() {
+    let (user, node) = (User::new("watch-new-folder"), Fake::start());
+    let child = watch(&user, &node, &[]);
+    hold_uploads(&node, &["x/old/a"]);
+    let line =
+        format!("mkdir old; head -c {VIDEO_BYTES} /dev/zero > old/a; touch -d yesterday old/a; mv old dir/");
+    expect(user.shell(&node.addr, &line), 0);
+    node.wait_until_it_hangs();
+
+    // The picture is there before its folder is watched, as it is if the camera is quick.
+    expect(user.shell(&node.addr, "mkdir hour; echo picture > hour/1.jpg; mv hour dir/"), 0);
+    wait_until_stored(&node, "x/hour/1.jpg");
+
+    expect(user.shell(&node.addr, &format!("kill {}", child.child.id())), 0);
+    child.wait_for("not synced yet: ");
+}

@@ -90,12 +90,16 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             exclude,
             history,
             has_hinted: AtomicBool::new(false),
+            changes: Default::default(),
             console,
         };
         // Ctrl+C is the normal way to end a watch, so it counts as success.
         return match unless_interrupted(watch.run()).await? {
             Some(Err(error)) => Err(error),
-            Some(Ok(())) | None => Ok(Exit::Done),
+            Some(Ok(())) | None => {
+                watch.report_unfinished();
+                Ok(Exit::Done)
+            }
         };
     }
 

@@ -480,7 +480,9 @@ impl SendTask {
                 return Err(error);
             } else if error.kind == Kind::File && is_gone(&self.file.path) {
                 return Ok(SendOutcome::Gone);
-            } else if error.kind == Kind::File && read_tries < READ_TRIES && !self.is_left_to_watch().await {
+            } else if error.kind == Kind::File && self.is_left_to_watch().await {
+                return Err(Error { next: "the watch sends it again".into(), ..error });
+            } else if error.kind == Kind::File && read_tries < READ_TRIES {
                 read_tries += 1;
                 sleep(READ_PAUSE).await;
             } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::Overloaded)

@@ -25,8 +25,8 @@ use std::fs::metadata;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -41,9 +41,9 @@ use crate::{
         prune::{DeletionEvidence, KeyPruner, SyncHistory, WithheldKeys, has_files},
         report::{TransferAction, TransferReport},
         send::FileSender,
-        walk::{Walk, WalkEntry},
+        walk::{LocalFile, Walk, WalkEntry},
     },
-    terminal::{console::Console, files_bar::FilesBar},
+    terminal::{console::Console, files_bar::FilesBar, text::counted},
 };
 use client::{Client, Error, Kind};
 use inspect::{Inspection, folder_name, inspect, may_change, name_of};
@@ -57,6 +57,8 @@ const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The first pause between attempts while the cluster is unavailable. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// How many entries of a folder are looked at before its turn. One that a camera has just made has few.
+const EARLY_ENTRIES_MAX: usize = 64;
 
 /// A folder to watch, and the prefix below which its files are stored.
 pub struct FolderWatch<'a> {
@@ -69,6 +71,8 @@ pub struct FolderWatch<'a> {
     pub history: &'a Arc<SyncHistory>,
     /// Whether the hint about the bucket has been considered. It is shown at most once.
     pub has_hinted: AtomicBool,
+    /// The changes of the folder that is being watched; `None` before the watch has begun.
+    pub changes: Mutex<Option<Arc<PendingChanges>>>,
     pub console: &'a Console,
 }
 
@@ -83,6 +87,8 @@ struct Outage<'a> {
 struct JobOutcome {
     /// The paths that the job has kept after their triage. Without any, it has not asked the cluster.
     paths: Vec<PathBuf>,
+    /// Those of the paths whose files have changed their size during a job in which some file has failed.
+    changed_paths: Vec<PathBuf>,
     result: Result<(), Error>,
 }
 
@@ -120,6 +126,7 @@ impl FolderWatch<'_> {
             let deletes = self.deletes && original_folder == Some(folder);
 
             let changes = Arc::new(PendingChanges::new(deletes));
+            *self.changes.lock().unwrap() = Some(changes.clone());
             let path = self.folder.to_path_buf();
             let watcher_changes = changes.clone();
             let watcher = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
@@ -147,6 +154,16 @@ impl FolderWatch<'_> {
                 "{} is gone or was replaced; nothing is deleted, and the watch resumes when it is back",
                 self.folder.display()
             ));
+        }
+    }
+
+    /// Tells the user about the changes that an interrupted watch has left unsynced, if any.
+    pub fn report_unfinished(&self) {
+        let Some(changes) = &*self.changes.lock().unwrap() else { return };
+        let paths = changes.update_queue(|queue| queue.unfinished_paths());
+        if paths > 0 {
+            let count = counted(paths as u64, "changed file");
+            self.console.warn(&format!("not synced yet: {count}; the next `sync` catches up"));
         }
     }
 
@@ -239,7 +256,7 @@ impl FolderWatch<'_> {
         let last_files = LastFiles::default();
         let mut jobs = FuturesUnordered::new();
         loop {
-            let JobOutcome { paths, result } = tokio::select! {
+            let JobOutcome { paths, changed_paths, result } = tokio::select! {
                 job = changes.wait(|queue, now| queue.take_job(now)) => {
                     jobs.push(self.run_job(job, changes, &last_files, deletes));
                     continue;
@@ -253,7 +270,15 @@ impl FolderWatch<'_> {
                 changes.update_queue(|queue| paths.iter().for_each(|path| queue.put_back(path, retry_at)));
             } else if !paths.is_empty() {
                 outage.end();
-                changes.update_queue(|queue| paths.iter().for_each(|path| queue.finish(path, now)));
+                changes.update_queue(|queue| {
+                    for path in &paths {
+                        if changed_paths.contains(path) {
+                            queue.finish_changed(path, now);
+                        } else {
+                            queue.finish(path, now);
+                        }
+                    }
+                });
             }
         }
     }
@@ -289,6 +314,10 @@ impl FolderWatch<'_> {
             changes.deny(inspection.due.path.clone());
         }
 
+        if job.lane == Lane::Small {
+            self.queue_fresh_files(&inspections, changes).await;
+        }
+
         let now = Instant::now();
         changes.update_queue(|queue| {
             inspections.retain(|inspection| queue.triage(&inspection.due.path, inspection.finding, now));
@@ -299,6 +328,8 @@ impl FolderWatch<'_> {
             }
         });
         let paths: Vec<PathBuf> = inspections.iter().map(|inspection| inspection.due.path.clone()).collect();
+        let files = inspections.iter().filter_map(|inspection| inspection.file.as_ref());
+        let sizes: Vec<(PathBuf, u64)> = files.map(|file| (file.path.clone(), file.size)).collect();
 
         let mut report = TransferReport::default();
         let result = match job.lane {
@@ -307,7 +338,28 @@ impl FolderWatch<'_> {
             Lane::Deletions => self.prune_paths(inspections, changes, last_files, &mut report).await,
         };
         self.show_notices(&report).await;
-        JobOutcome { paths, result }
+        let changed_paths = if report.failed > 0 { with_other_size(sizes).await } else { Vec::new() };
+        JobOutcome { paths, changed_paths, result }
+    }
+
+    /// Queues the files that have just been written into new folders. They had no event if they came before their
+    /// folder's watch, and the folder itself may have to wait for a video.
+    async fn queue_fresh_files(&self, inspections: &[Inspection], changes: &Arc<PendingChanges>) {
+        for inspection in
+            inspections.iter().filter(|inspection| matches!(inspection.finding, Finding::Folder))
+        {
+            let path = &inspection.due.path;
+            let walk = Walk::within(path, folder_name(self.folder, path), self.exclude);
+            let changes = changes.clone();
+            let look = move || {
+                for entry in walk.take(EARLY_ENTRIES_MAX) {
+                    if let WalkEntry::File(file) = entry {
+                        queue_if_fresh(&file, &changes);
+                    }
+                }
+            };
+            spawn_blocking(look).await.expect("looking at files does not panic");
+        }
     }
 
     /// Stores files. One that cannot be stored is named, and tried again when it changes or becomes readable.
@@ -384,14 +436,7 @@ impl FolderWatch<'_> {
         let changes = changes.clone();
         let at_rest = walk.filter(move |entry| {
             match entry {
-                WalkEntry::File(file)
-                    if may_change(file.modified, ChangeKind::Changed.pause(), SystemTime::now()) =>
-                {
-                    changes.update_queue(|queue| {
-                        queue.record_unless_queued(file.path.clone(), ChangeKind::Changed, Instant::now())
-                    });
-                    return false;
-                }
+                WalkEntry::File(file) if queue_if_fresh(file, &changes) => return false,
                 WalkEntry::File(file) if is_denied(&file.path) => changes.deny(file.path.clone()),
                 WalkEntry::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
                     changes.deny(path.clone())
@@ -460,6 +505,26 @@ impl Outage<'_> {
             self.console.warn("the cluster works again");
         }
     }
+}
+
+/// Queues a file that a walk has found, if it may still be written to. Returns whether it did.
+fn queue_if_fresh(file: &LocalFile, changes: &PendingChanges) -> bool {
+    let is_fresh = may_change(file.modified, ChangeKind::Changed.pause(), SystemTime::now());
+    if is_fresh {
+        changes.update_queue(|queue| {
+            queue.record_unless_queued(file.path.clone(), ChangeKind::Changed, Instant::now())
+        });
+    }
+    is_fresh
+}
+
+/// Returns the paths of those files that no longer have the given size.
+async fn with_other_size(mut files: Vec<(PathBuf, u64)>) -> Vec<PathBuf> {
+    let look = move || {
+        files.retain(|(path, size)| metadata(path).is_ok_and(|meta| meta.len() != *size));
+        files.into_iter().map(|(path, _)| path).collect()
+    };
+    spawn_blocking(look).await.expect("looking at files does not panic")
 }
 
 /// Device, inode and creation time of a folder. The time is needed because the inode of a removed folder is

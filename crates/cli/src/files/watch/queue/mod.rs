@@ -133,6 +133,8 @@ struct Change {
     /// The time of the oldest change that the upload will store, including those under the file's former
     /// names. `None` if deletions need not wait for this path.
     unstored_since: Option<Instant>,
+    /// Whether the file was renamed to this path, so that the key of its former name may be its only copy.
+    is_renamed: bool,
     due: Instant,
 }
 
@@ -189,6 +191,7 @@ impl ChangeQueue {
             first_change_at,
             last_change_at: now,
             unstored_since: (kind != ChangeKind::Created).then_some(unstored_since),
+            is_renamed: earlier.is_some_and(|earlier| earlier.is_renamed),
             due: due.min((first_change_at + DELAY_MAX).max(now)),
         };
         self.waiting.insert(path, change);
@@ -209,6 +212,7 @@ impl ChangeQueue {
         let since = waiting.chain(in_flight).filter_map(|change| change.unstored_since).min();
         if let Some(change) = self.waiting.get_mut(to) {
             change.unstored_since = earliest(change.unstored_since, since);
+            change.is_renamed = true;
         }
     }
 
@@ -313,6 +317,25 @@ impl ChangeQueue {
         }
     }
 
+    /// Ends an attempt that may have failed because the file has changed meanwhile. A renamed file is queued
+    /// again, and deletions go on waiting for it: its size no longer shows which key had its former name.
+    pub fn finish_changed(&mut self, path: &Path, now: Instant) {
+        let Flight { change, growth, .. } = self.in_flight[path];
+        if !(self.deletes && change.is_renamed) {
+            return self.finish(path, now);
+        }
+
+        if let Some(growth) = growth {
+            self.history.record(path.into(), growth, now);
+        }
+        self.requeue(path, change.lane, now + SETTLE_DELAY);
+    }
+
+    /// Returns the number of paths that wait or are in flight.
+    pub fn unfinished_paths(&self) -> usize {
+        self.waiting.len() + self.in_flight.keys().filter(|path| !self.waiting.contains_key(*path)).count()
+    }
+
     /// Queues a path for another attempt at `due`, because the cluster was unavailable.
     pub fn put_back(&mut self, path: &Path, due: Instant) {
         self.requeue(path, self.in_flight[path].change.lane, due);
@@ -328,7 +351,10 @@ impl ChangeQueue {
         let unstored_since = if lane == Lane::Deletions { None } else { change.unstored_since };
         match self.waiting.get_mut(path) {
             Some(newer) if newer.kind == ChangeKind::Created => {}
-            Some(newer) => newer.unstored_since = earliest(newer.unstored_since, unstored_since),
+            Some(newer) => {
+                newer.unstored_since = earliest(newer.unstored_since, unstored_since);
+                newer.is_renamed |= change.is_renamed;
+            }
             None => drop(self.waiting.insert(path.into(), Change { lane, unstored_since, due, ..change })),
         }
     }

@@ -162,3 +162,28 @@ fn a_walk_may_claim_a_folder_of_its_job_that_has_become_a_file() {
     assert_eq!(start_jobs(&mut queue, start + SETTLE_DELAY), ["folder"]);
     assert!(queue.claim("folder".as_ref()));
 }
+
+#[test]
+fn a_deletion_waits_until_a_renamed_file_that_keeps_growing_is_stored() {
+    let mut queue = ChangeQueue::new(true);
+    let mut now = Instant::now();
+    queue.record("gone".into(), ChangeKind::Removed, now);
+    queue.record("video".into(), ChangeKind::Ended, now);
+    queue.record_rename("gone".as_ref(), "video".as_ref());
+
+    // The writer closes the file during the second attempt only.
+    for is_closed in [false, true, false] {
+        now += DELAY_MAX;
+        assert_eq!(start_jobs(&mut queue, now), ["video"]);
+        if is_closed {
+            queue.record("video".into(), ChangeKind::Ended, now);
+        }
+        queue.finish_changed("video".as_ref(), now);
+        assert_eq!(queue.unfinished_paths(), 2);
+    }
+
+    now += DELAY_MAX;
+    assert_eq!(start_jobs(&mut queue, now), ["video"]);
+    queue.finish("video".as_ref(), now);
+    assert_eq!(start_jobs(&mut queue, now), ["gone"]);
+}
