@@ -13,7 +13,7 @@ const SPACE_RESERVED: &str = "the remaining disk space is reserved for the bucke
      `rusty-kv bucket list` shows that it is large";
 /// The message of [`space_announced`].
 const SPACE_ANNOUNCED: &str = "this file does not fit on the disks beside the uploads that are running; nothing was \
-     deleted for it. Free some space, or try again when they have ended";
+     deleted for it, and there may be room when they have ended";
 
 /// The failure of a request. The free functions of this module construct it.
 #[derive(Clone, Debug, thiserror::Error)]

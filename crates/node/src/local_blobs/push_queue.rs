@@ -23,9 +23,10 @@ const STREAM_BYTES: u64 = u64::MAX;
 const LIMITS: [Limit; 6] = [
     Limit { min_bytes: STREAM_BYTES, pushes_max: STREAMS_MAX },
     Limit { min_bytes: 32 << 20, pushes_max: 10 },
-    Limit { min_bytes: 8 << 20, pushes_max: 11 },
+    // The smallest part of a video that an S3 client sends.
+    Limit { min_bytes: 5 << 20, pushes_max: 11 },
     Limit { min_bytes: 2 << 20, pushes_max: 12 },
-    Limit { min_bytes: 512 << 10, pushes_max: 13 },
+    Limit { min_bytes: 1 << 20, pushes_max: 13 },
     Limit { min_bytes: 0, pushes_max: PUSHES_MAX },
 ];
 
@@ -93,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    const SIZES: [u64; 5] = [300_000, 1 << 20, 5 << 20, 15 << 20, 4 << 30];
+    const SIZES: [u64; 5] = [300_000, 1 << 20, 4 << 20, 5 << 20, 4 << 30];
 
     #[test]
     fn a_finished_stream_makes_room_for_the_next() {

@@ -23,6 +23,10 @@ use crate::{
     requests::{read_state, refused},
 };
 
+/// A value of up to this size need not fit beside the running uploads, so that no video keeps a picture out. The
+/// working space has room for many times `max_uploads` of them.
+const PICTURE_MAX_BYTES: u64 = 2 << 20;
+
 /// The maximum size of an incoming value.
 #[derive(Debug, Default)]
 pub struct SizeLimit {
@@ -119,19 +123,20 @@ impl SizeLimit {
 
         let Some(size) = announced else { return Ok(limit) };
         limit.check(size)?;
-        let disk_room = DiskRoom::measure(node, size).await?;
-        disk_room.check(size)?;
+        let disk_bytes = disk_room_bytes(node, size).await?;
+        if size > disk_bytes {
+            return Err(does_not_fit(size));
+        }
         limit.check_allowance(node, size)?;
 
-        // A bucket that evicts makes its own room. And a value that cannot fit even alone must not keep others out.
-        if limit.rules.when_full != WhenFull::DeleteOldest && size <= disk_room.bytes {
-            limit.announce(node, target, size, disk_room.bytes)?;
+        // A bucket that evicts makes its own room.
+        if limit.rules.when_full != WhenFull::DeleteOldest && size > PICTURE_MAX_BYTES {
+            limit.announce(node, target, size, disk_bytes)?;
         }
         Ok(limit)
     }
 
-    /// Counts the value among the running uploads, or fails if it does not fit beside them. Small values pass,
-    /// as in [`SizeLimit::check_allowance`].
+    /// Counts the value among the running uploads, or fails if it does not fit beside them.
     fn announce(
         &mut self,
         node: &Node,
@@ -139,10 +144,6 @@ impl SizeLimit {
         size: u64,
         disk_bytes: u64,
     ) -> Result<(), Error> {
-        if size <= INLINE_VALUE_MAX_BYTES as u64 {
-            return Ok(());
-        }
-
         let allowed_bytes = self.allowed_bytes.map_or(u64::MAX, |bytes| bytes.max(0).cast_unsigned());
         let room_bytes = disk_bytes.min(allowed_bytes);
         let announcement =
@@ -198,56 +199,39 @@ fn allowance_error(node: &Node) -> Error {
     refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
 
-/// How much this disk can take, if buckets and trashes delete all that they may.
-struct DiskRoom {
-    bytes: u64,
-    /// Whether they may delete anything.
-    can_evict: bool,
+/// Returns how much this disk can take, if buckets and trashes delete all that they may. Reads no buckets if the
+/// spare space alone is enough for a value of `size` bytes and for the running uploads.
+async fn disk_room_bytes(node: &Node, size: u64) -> Result<u64, Error> {
+    let spare_bytes = node.disk.space.borrow().spare_bytes();
+    let running_bytes = node.disk.announcements.unmeasured_bytes(Instant::now()) + margin_max_bytes(node);
+    if spare_bytes.saturating_sub_unsigned(size.saturating_add(running_bytes)) >= 0 {
+        return Ok(spare_bytes.cast_unsigned());
+    }
+
+    let (buckets, trashes) =
+        read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
+    let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
+    let held_bytes =
+        StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
+    let spare_bytes =
+        spare_bytes.saturating_add_unsigned(node.disk.uncollected_bytes() + node.thumbnails().bytes());
+    Ok(room_bytes(spare_bytes, held_bytes, node.disk.protected_bytes.load(Ordering::Relaxed)))
 }
 
-impl DiskRoom {
-    /// Measures the room for a value of `size` bytes. Reads no buckets if the spare space alone is enough for it
-    /// and for the running uploads.
-    async fn measure(node: &Node, size: u64) -> Result<DiskRoom, Error> {
-        let spare_bytes = node.disk.space.borrow().spare_bytes();
-        let running_bytes = node.disk.announcements.unmeasured_bytes(Instant::now()) + margin_max_bytes(node);
-        let wanted_bytes = size.saturating_add(running_bytes);
-        if spare_bytes.saturating_sub_unsigned(wanted_bytes) >= 0 {
-            return Ok(DiskRoom::new(spare_bytes, 0, 0));
-        }
+/// Adds the deletable bytes to the spare space. `protected_bytes` of the `held_bytes` are never evicted.
+///
+/// There is always room for `protected_bytes`: the buckets once held twice that, and the space of their deleted
+/// files may not be free yet.
+fn room_bytes(spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> u64 {
+    held_bytes.saturating_sub(protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
+}
 
-        let (buckets, trashes) =
-            read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
-        let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
-        let held_bytes =
-            StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
-
-        let spare_bytes = spare_bytes.saturating_add_unsigned(node.disk.uncollected_bytes());
-        Ok(DiskRoom::new(spare_bytes, held_bytes, node.disk.protected_bytes.load(Ordering::Relaxed)))
-    }
-
-    /// Adds the deletable bytes to the spare space. `protected_bytes` of the `held_bytes` are never evicted.
-    ///
-    /// There is always room for `protected_bytes`: the buckets once held twice that, and the space of their
-    /// deleted files may not be free yet.
-    fn new(spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> DiskRoom {
-        let deletable_bytes = held_bytes.saturating_sub(protected_bytes);
-        let bytes = deletable_bytes.saturating_add_signed(spare_bytes).max(protected_bytes);
-        DiskRoom { bytes, can_evict: deletable_bytes > 0 }
-    }
-
-    /// Fails if buckets would delete pictures for a value that does not fit even then.
-    fn check(&self, size: u64) -> Result<(), Error> {
-        if size <= self.bytes || !self.can_evict {
-            return Ok(());
-        }
-
-        let message = format!(
-            "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; \
-             nothing was deleted for it"
-        );
-        Err(not_executed(Reason::NoRoom, message))
-    }
+fn does_not_fit(size: u64) -> Error {
+    let message = format!(
+        "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; nothing was \
+         deleted for it"
+    );
+    not_executed(Reason::NoRoom, message)
 }
 
 #[cfg(test)]
@@ -274,8 +258,9 @@ mod tests {
 
     #[test]
     fn file_fits_into_spare_and_deletable_space() {
-        let fits = |size, spare, held, protected| DiskRoom::new(spare, held, protected).check(size).is_ok();
+        let fits = |size, spare, held, protected| size <= room_bytes(spare, held, protected);
         assert!(fits(600, 100, 1_000, 500) && !fits(601, 100, 1_000, 500));
         assert!(fits(500, -50, 510, 500), "deleted pictures may not be free space yet");
+        assert!(fits(100, 100, 0, 0) && !fits(101, 100, 0, 0));
     }
 }

@@ -413,6 +413,9 @@ async fn videos_that_do_not_fit_together_are_refused_before_their_first_byte() {
     }
     let stored = admitted.len() as u64;
     assert!((2..VIDEOS).contains(&stored), "{stored} videos were admitted");
+    for number in 0..3 {
+        site.put(leader, "album/picture", number, 2 * MIB).await.expect("no video keeps a picture out");
+    }
     site.put(leader, "cams/video", 0, VIDEO_BYTES).await.expect("a bucket that evicts is not refused");
     site.cluster.cli(&["delete", "cams/video"], 0);
 
@@ -427,4 +430,13 @@ async fn videos_that_do_not_fit_together_are_refused_before_their_first_byte() {
     assert!(site.newest_pictures() >= pictures_before / 2 - 1);
     site.record(3).await;
     site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn video_larger_than_the_cards_is_refused_although_nothing_can_be_evicted() {
+    let site = Site::empty(with_low_marks("working-oversize")).await;
+    let video = vec![0; CARD_BYTES as usize].into();
+    let mut upload = site.endpoints[0].begin_put("album/video", video, 0).await.unwrap();
+    upload.response().await.unwrap().expect("507 InsufficientStorage");
 }
