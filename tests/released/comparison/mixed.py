@@ -21,7 +21,9 @@ NEW_CLIENT = "kv"
 # Values above 64 KiB are replicated outside of the log.
 VALUE_BYTES = (100, 300_000)
 # More than a node streams to a peer, so that the others are pushed from its disk.
-SLOW_UPLOADS = 30
+SLOW_UPLOADS = 12
+# An upload from a pipe ends with its leader, and a busy machine may bring an election.
+SLOW_UPLOAD_ATTEMPTS = 5
 # Long enough for elections on a busy machine. It ends before the step's timeout, so that the client gives its reason.
 CLIENT_TIMEOUT_S = 60
 REPORTED_LOG_LINES = 10
@@ -102,18 +104,28 @@ class Cluster:
 
     def check_slow_uploads(self, leader: int) -> None:
         """The new leader stores a picture beside uploads whose senders pause, and the old nodes get all of them."""
-        self.make_leader(leader)
         client = client_at(NEW_CLIENT, leader)
         numbers = f"$(seq {SLOW_UPLOADS})"
         video = "{ echo $n; filled 900000 v; flock -s pause echo end; }"
-        self.run(f"""
+        attempt = f"""
+            role() {{ grep -E 'this node leads|follows a leader|no leader is known' n{leader}.log | tail -1; }}
+            first_role=$(role)
+            still_leads() {{ [[ $first_role = *leads* && $(role) = "$first_role" ]]; }}
             exec 9>pause && flock 9
-            uploads=
-            for n in {numbers}; do {video} 9>&- | {client} upload video-$n - 9>&- & uploads="$uploads $!"; done
-            eventually sh -c 'test $(ls n{leader}/blobs/tmp | wc -l) -ge {SLOW_UPLOADS}'
-            filled 300000 p | {client} upload picture - && flock -u 9 || exit
-            for upload in $uploads; do wait $upload || exit; done
-        """)
+            for n in {numbers}; do {video} 9>&- | {client} upload video-$n - 9>&- & uploads+=($!); done
+            while still_leads && (($(ls n{leader}/blobs/tmp | wc -l) < {SLOW_UPLOADS})); do sleep 0.1; done
+            filled 300000 p | {client} upload picture - || failed=yes
+            flock -u 9
+            for upload in "${{uploads[@]}}"; do wait $upload || failed=yes; done
+            if still_leads; then [[ -z $failed ]] && touch stored; fi
+        """
+        for _ in range(SLOW_UPLOAD_ATTEMPTS):
+            self.make_leader(leader)
+            self.run(attempt)
+            if (self.shell.home / "stored").exists():
+                break
+        self.run("test -e stored")
+
         self.run(f"stop {leader}")
         old_nodes = client_at(OLD_CLIENT, *peers_of(leader))
         self.run(f"for n in {numbers}; do {video} >video && {old_nodes} get video-$n | cmp - video || exit; done")

@@ -298,7 +298,7 @@ impl Push {
     }
 
     /// Sends a blob that is already on this disk. Returns whether the peer has confirmed it.
-    async fn send_file(blob: &StoredBlob, peer: NodeId) -> bool {
+    pub async fn send_file(blob: &StoredBlob, peer: NodeId) -> bool {
         let StoredBlob { node, cluster_id, request, progress, .. } = blob;
         let Some(slot) = blob.wait_for_slot(peer, request.size).await else { return false };
 

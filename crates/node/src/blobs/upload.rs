@@ -248,7 +248,11 @@ impl Upload {
                     is_stored_locally = true;
                     progress.set_waiting_for_peers(true);
                     for peer in mem::take(&mut unasked) {
-                        confirmations.ask(peer, Duration::ZERO);
+                        if self.queued_peers.contains(&peer) {
+                            confirmations.send(peer);
+                        } else {
+                            confirmations.ask(peer, Duration::ZERO);
+                        }
                     }
                 }
                 answer = confirmations.next() => match answer {
