@@ -125,7 +125,7 @@ impl SizeLimit {
         limit.check(size)?;
         let disk_bytes = disk_room_bytes(node, size).await?;
         if size > disk_bytes {
-            return Err(does_not_fit(size));
+            return Err(if disk_bytes == 0 { refused(node, Failure::NoSpace) } else { does_not_fit(size) });
         }
         limit.check_allowance(node, size)?;
 
