@@ -24,4 +24,5 @@ build_ignore:
   - filter_plugins
   - rollout
   - rollout.yml
+  - tests
   - "*.tar.gz"

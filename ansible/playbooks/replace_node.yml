@@ -39,7 +39,8 @@
               is dead with -e dead=NAME' }}.
 
         - name: Replace it
-          ansible.builtin.command:
-            argv: [rusty-kv, --output, json, --timeout, 15m, member, replace, "{{ (replace_dead | first).node_id }}", "{{ node_seen.node_id }}"]
+          rusty_kv.cluster.cluster_wait:
+            command: [--output, json, member, replace, "{{ (replace_dead | first).node_id }}", "{{ node_seen.node_id }}"]
+            patience_s: 900
           register: replace_done
-          changed_when: (replace_done.stdout | from_json).result == 'done'
+          changed_when: replace_done.rc == 0 and (replace_done.rounds > 1 or (replace_done.stdout | from_json).result == 'done')

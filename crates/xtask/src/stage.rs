@@ -435,6 +435,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
         step("install", &install, StepKind::Preparation),
         step("yamllint", "yamllint --strict .", StepKind::Check),
         step("ansible-lint", "ansible-lint --strict --offline", StepKind::Check),
+        step("modules", "python -B -m unittest discover --start-directory tests", StepKind::Check),
         build(profile),
         pack(profile),
         e2e_tests(

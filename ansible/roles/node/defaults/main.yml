@@ -33,5 +33,5 @@ node_mirrors: {}
 # The text of the mirrors' rclone.conf. It has secrets, so keep it in a vault. Empty: the file is left as it is.
 node_rclone_config: ""
 
-# Seconds to wait for the cluster to become healthy after each board.
+# Seconds to wait for the cluster to become healthy after each board. The wait is repeated while a board is catching up and advances.
 node_patience_s: 300

@@ -61,7 +61,7 @@ argument_specs:
         type: str
         default: ""
       node_patience_s:
-        description: Seconds to wait for the cluster to become healthy after each board.
+        description: Seconds to wait for the cluster to become healthy after each board. The wait is repeated while a board is catching up and advances.
         type: int
         default: 300
   look:

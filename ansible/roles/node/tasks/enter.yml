@@ -19,19 +19,10 @@
   when: node_seen.blank
 
 - name: Wait until every board has its final role
-  ansible.builtin.command:
-    argv: [rusty-kv, --output, json, status]
+  rusty_kv.cluster.cluster_wait:
+    patience_s: "{{ node_patience_s }}"
   delegate_to: "{{ node_host }}"
   run_once: true
-  register: node_formed
-  vars:
-    node_status: "{{ node_formed.stdout | default('{}', true) | from_json }}"
-  until:
-    - node_status.verdict | default('') == 'healthy'
-    - node_status.members | rejectattr('intent', 'undefined') | rejectattr('intent', 'equalto', 'stay') | length == 0
-  retries: "{{ node_patience_s }}"
-  delay: 1
-  changed_when: false
   when:
     - not ansible_check_mode
     - ansible_play_hosts | map('extract', hostvars) | selectattr('node_joined.changed', 'defined') | selectattr('node_joined.changed') | length > 0

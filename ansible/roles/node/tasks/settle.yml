@@ -1,9 +1,9 @@
 ---
 - name: Wait until the cluster is healthy
-  ansible.builtin.command:
-    argv: [rusty-kv, --timeout, "{{ node_patience_s }}s", wait, --healthy]
+  rusty_kv.cluster.cluster_wait:
+    command: [wait, --healthy]
+    patience_s: "{{ node_patience_s }}"
   delegate_to: "{{ node_witness }}"
-  changed_when: false
 
 - name: Make sure that the board runs what it should, and has caught up
   rusty_kv.cluster.node_info:
