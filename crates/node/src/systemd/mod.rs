@@ -7,7 +7,7 @@
 //! - The watchdog is fed only while the engine's thread, the thread that syncs the log and the runtime all make
 //!   progress (`StallDetector`). The runtime proves its progress by feeding the watchdog.
 //! - A startup that takes long asks for more time, up to a limit. This happens after a power cut on a slow card,
-//!   or while a connection occupies the port.
+//!   or while a connection occupies the port. The repair of a database has no limit while its copy arrives.
 //! - An idle node sends nothing but watchdog pings.
 //!
 //! Without a service manager nothing is sent, but a stalled thread is still logged.
@@ -20,7 +20,7 @@ mod phase;
 mod stall;
 mod watch;
 
-pub use opening::with_extended_timeout;
+pub use opening::{with_extended_timeout, with_extended_timeout_while_receiving};
 pub use phase::Phase;
 pub use watch::watch;
 

@@ -17,10 +17,10 @@ use super::{
 use crate::{
     address_book::{Address, AddressBook, AddressCache, Origin},
     events,
-    net::traffic::Incoming,
+    net::traffic::{Incoming, Traffic},
     security::tls::Tls,
     snapshots::{ReceiveError, Shortage, SnapshotReceiver, SpaceWait},
-    systemd::{Phase, with_extended_timeout},
+    systemd::{Phase, with_extended_timeout, with_extended_timeout_while_receiving},
     tasks::run_blocking,
 };
 
@@ -125,7 +125,9 @@ impl DamagedMember {
             let SpaceReport { free_bytes, low_mark_bytes, .. } = read_space(config).await?;
             let fetching =
                 Phase::Waiting("the database is damaged: fetching the state from the leader".into());
-            let attempt = with_extended_timeout(fetching, self.attempt(&peer_access, config)).await;
+            let received = Traffic::default();
+            let attempt = self.attempt(&peer_access, config, &received);
+            let attempt = with_extended_timeout_while_receiving(fetching, &received, attempt).await;
             was_offered |= !matches!(attempt, Err(AttemptError::NoOffer(_)));
 
             let reason = match attempt {
@@ -207,13 +209,19 @@ impl DamagedMember {
     }
 
     /// Asks all known nodes once, and fetches the state from the one that offers it. Returns the state's position.
-    async fn attempt(&self, peer_access: &PeerAccess, config: &Config) -> Result<LogId, AttemptError> {
+    /// The bytes of its pages are added to `received`.
+    async fn attempt(
+        &self,
+        peer_access: &PeerAccess,
+        config: &Config,
+        received: &Traffic,
+    ) -> Result<LogId, AttemptError> {
         let mut reasons = Vec::new();
         for address in peer_access.book.due_for_probe(Duration::ZERO, |_| true) {
             match request_state(&peer_access.tls, &address, peer_access.requester, false).await {
                 Ok((offer, parts)) => {
                     log::info!(from:% = offer.giver, mark:% = offer.mark; "receiving the state from the leader");
-                    return self.receive(offer, parts, config).await;
+                    return self.receive(offer, parts, config, received).await;
                 }
                 Err(reason) => reasons.push(reason),
             }
@@ -232,6 +240,7 @@ impl DamagedMember {
         offer: StateOffer,
         mut parts: Incoming<wire::RenewStateResponse>,
         config: &Config,
+        received: &Traffic,
     ) -> Result<LogId, AttemptError> {
         let generation = self.image.generation + 1;
         let batch = batch(&self.image, self.reached, offer, generation).map_err(AttemptError::Transient)?;
@@ -247,6 +256,7 @@ impl DamagedMember {
             let page = part
                 .and_then(|part| part.page)
                 .ok_or_else(|| AttemptError::Transient("the transfer ended early".into()))?;
+            received.add(page.pairs.iter().map(|pair| (pair.key.len() + pair.value.len()) as u64).sum());
 
             match receiver.receive(page, offer.mark).await {
                 Ok(None) => {}

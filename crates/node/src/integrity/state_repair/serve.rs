@@ -1,28 +1,24 @@
 //! The leader's side: sends a frozen copy of the state to a board that has lost its own.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason};
 use raft::{NodeId, RoleName};
-use tokio::{sync::mpsc, time::timeout};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
 
-use super::transfer_slot::TransferSlot;
+use super::transfer_slot::{TransferPermit, TransferSlot};
 use crate::{
     Error, Node,
     engine::EngineStatus,
     error::not_executed,
-    net::stream::{ResponseStream, response_stream},
+    net::stream::{ResponseSender, ResponseStream, response_stream},
     requests::{member, not_leader, read_barrier, read_state},
     snapshots,
 };
 
-/// How long the slot is reserved for a board that may stop: enough to restart and request the state.
-const RESERVATION_TIME: Duration = Duration::from_secs(120);
-/// The time limit of a transfer, so that a slow one does not keep other boards waiting.
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// How long the entries that are in the log now may take to be applied.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// A member silent for this long does not count towards the remaining majority.
@@ -53,8 +49,7 @@ pub async fn serve_state(
         return Err(not_executed(Reason::Busy, "the leader first makes space for the transfer"));
     }
 
-    let lifetime = if asks_only { RESERVATION_TIME } else { TRANSFER_TIME_MAX };
-    let permit = transfer_slot.take(to, Instant::now(), lifetime).ok_or_else(|| {
+    let permit = transfer_slot.take(to, Instant::now()).ok_or_else(|| {
         not_executed(Reason::Busy, "another board is receiving the state; this one is next")
     })?;
 
@@ -94,19 +89,29 @@ pub async fn serve_state(
     let (pages, queued_pages) = mpsc::channel(PAGES_QUEUED);
     tokio::spawn(snapshots::send_copy(node.disk.clone(), copy, Vec::new(), pages));
     let (parts, stream) = response_stream();
-    let first = offer(mark);
-    tokio::spawn(async move {
-        let sending = async {
-            if parts.send(Ok(first)).await.is_ok() {
-                let part = |page| Ok(wire::RenewStateResponse { offer: None, page: Some(page?) });
-                parts.send_all(queued_pages, part).await;
-            }
-        };
-        // On a timeout, the receiver notices that the last page is missing.
-        let _ = timeout(TRANSFER_TIME_MAX, sending).await;
-        drop(permit);
-    });
+    tokio::spawn(send_parts(parts, offer(mark), queued_pages, permit));
     Ok(stream)
+}
+
+/// Sends the offer and then the pages, for as long as the receiver reads them. Each page renews the permit, so
+/// only a transfer that stalls loses the slot.
+async fn send_parts(
+    parts: ResponseSender<wire::RenewStateResponse>,
+    offer: wire::RenewStateResponse,
+    pages: mpsc::Receiver<Result<wire::PullSnapshotResponse, Error>>,
+    permit: TransferPermit,
+) {
+    if parts.send(Ok(offer)).await.is_err() {
+        return;
+    }
+
+    let part = |page: Result<_, Error>| {
+        if !permit.renew(Instant::now()) {
+            return Err(not_executed(Reason::Busy, "the transfer stalled, and another has begun"));
+        }
+        Ok(wire::RenewStateResponse { offer: None, page: Some(page?) })
+    };
+    parts.send_all(pages, part).await;
 }
 
 /// The status of this node if it leads and has committed an entry of its own term.
@@ -124,4 +129,57 @@ fn can_spare(node: &Node, status: &EngineStatus, id: NodeId) -> bool {
     let is_up =
         |other| other == node.id || node.book.since_contact(other).is_some_and(|since| since < SILENT_AFTER);
     status.membership.has_quorum(|other| other != id && is_up(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+    use tokio_stream::StreamExt as _;
+
+    use super::{super::transfer_slot::PERMIT_TIME, *};
+
+    const RECEIVER: NodeId = NodeId(1);
+    const OTHER: NodeId = NodeId(2);
+    const PAGE_TIME: Duration = Duration::from_secs(20);
+
+    type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, Error>>;
+
+    /// Begins a transfer to `RECEIVER`, and reads its offer.
+    async fn begin(slot: &TransferSlot) -> (Pages, ResponseStream<wire::RenewStateResponse>) {
+        let permit = slot.take(RECEIVER, Instant::now()).unwrap();
+        let (pages, queued_pages) = mpsc::channel(PAGES_QUEUED);
+        let (parts, mut stream) = response_stream();
+        tokio::spawn(send_parts(parts, Default::default(), queued_pages, permit));
+        stream.next().await.unwrap().unwrap();
+        (pages, stream)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transfer_keeps_the_slot_for_as_long_as_its_pages_are_read() {
+        let slot = TransferSlot::default();
+        let (pages, mut stream) = begin(&slot).await;
+        tokio::spawn(async move { while pages.send(Ok(Default::default())).await.is_ok() {} });
+
+        let started_at = Instant::now();
+        while started_at.elapsed() < Duration::from_hours(10) {
+            sleep(PAGE_TIME).await;
+            assert!(stream.next().await.unwrap().unwrap().page.is_some());
+            assert!(slot.take(OTHER, Instant::now()).is_none());
+        }
+
+        sleep(PERMIT_TIME).await;
+        assert!(slot.take(OTHER, Instant::now()).is_some(), "the receiver has stopped reading");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transfer_from_a_disk_that_hangs_loses_the_slot_for_good() {
+        let slot = TransferSlot::default();
+        let (pages, mut stream) = begin(&slot).await;
+        sleep(PERMIT_TIME).await;
+        let _permit = slot.take(OTHER, Instant::now()).unwrap();
+
+        pages.send(Ok(Default::default())).await.unwrap();
+        assert!(stream.next().await.unwrap().is_err());
+        assert!(slot.take(RECEIVER, Instant::now()).is_none());
+    }
 }
