@@ -25,7 +25,7 @@ use crate::{Progress, explain};
 
 /// The size limit for a response, which allows for a page of keys with long values and headers.
 const PAGE_MAX_BYTES: usize = 16 << 20;
-/// Maximum number of times that the transfer of one value is resumed after a transient failure.
+/// Maximum number of times in a row that the transfer of one value is resumed without getting further.
 const INTERRUPTIONS_MAX: u32 = 20;
 const RESUME_PAUSE: Duration = Duration::from_millis(500);
 
@@ -62,6 +62,24 @@ enum AttemptError {
 struct DownloadProgress {
     offset: u64,
     hasher: blake3::Hasher,
+}
+
+/// Counts the interruptions of a download since it last got further than before.
+#[derive(Default)]
+struct Interruptions {
+    count: u32,
+    furthest_offset: u64,
+}
+
+impl Interruptions {
+    /// Records an interruption at `offset`. Returns false if it is one too many.
+    fn record(&mut self, offset: u64) -> bool {
+        if offset > self.furthest_offset {
+            *self = Interruptions { count: 0, furthest_offset: offset };
+        }
+        self.count += 1;
+        self.count <= INTERRUPTIONS_MAX
+    }
 }
 
 impl Client {
@@ -254,7 +272,7 @@ impl Snapshot {
     }
 
     /// Writes a large value to `sink`, and commits the sink once the hash is verified. Transient failures are
-    /// retried a limited number of times.
+    /// retried while the download advances.
     pub async fn download(
         &self,
         record: &v1::BackupRecord,
@@ -262,7 +280,7 @@ impl Snapshot {
         progress: Progress<'_>,
     ) -> Result<(), SnapshotError> {
         let mut state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
-        let mut interruptions = 0;
+        let mut interruptions = Interruptions::default();
         loop {
             let fault = match self.download_remainder(record, &mut state, sink, progress).await {
                 Ok(()) if state.hasher.finalize().as_bytes()[..] == record.hash => {
@@ -276,10 +294,10 @@ impl Snapshot {
                 Err(AttemptError::Fault(fault)) => fault,
             };
 
-            interruptions += 1;
+            let may_resume = interruptions.record(state.offset);
             let is_transient =
                 matches!(fault.reason, Reason::TooSlow | Reason::Overloaded | Reason::HashMismatch);
-            if !is_transient || interruptions > INTERRUPTIONS_MAX {
+            if !is_transient || !may_resume {
                 return Err(self.classify(fault));
             }
 
@@ -359,4 +377,20 @@ fn item_of(record: &v1::BackupRecord) -> Item {
     };
     let hash = blob_hash.unwrap_or_else(|| blake3::hash(&record.value).into());
     Item { key: record.key.clone(), meta, written: record.written.map(WallTime::from_wire), hash: Some(hash) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn download_is_resumed_only_while_it_gets_further() {
+        let resumptions = |offset: fn(u64) -> u64| {
+            let mut interruptions = Interruptions::default();
+            (1..=1_000).take_while(|number| interruptions.record(offset(*number))).count()
+        };
+        assert_eq!(resumptions(|number| number), 1_000);
+        assert_eq!(resumptions(|_| 0), INTERRUPTIONS_MAX as usize);
+        assert_eq!(resumptions(|number| number % 2), INTERRUPTIONS_MAX as usize, "bytes that are sent again");
+    }
 }
