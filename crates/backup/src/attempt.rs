@@ -8,7 +8,10 @@ use std::{
     collections::{HashMap, HashSet},
     io::ErrorKind,
     path::PathBuf,
-    sync::Arc,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -30,6 +33,21 @@ use transfer::{escape::escape, pacer::Pacer};
 const BLOBS_MAX: usize = 8;
 /// Disk blocks that the estimate of space adds for the retention policy, its copy, and folders that grow.
 const SPARE_BLOCKS: u64 = 5;
+
+/// Counts the saved *old values*: the large values that are no newer than the backup's first snapshot. There is
+/// only a fixed number of them, however much is written to the cluster meanwhile.
+pub struct OldValues {
+    first_revision: u64,
+    saved: AtomicU64,
+}
+
+/// The downloads of an attempt.
+#[derive(Default)]
+struct Downloads {
+    tasks: JoinSet<(blake3::Hash, BackupRecord, Result<FetchOutcome, SnapshotError>)>,
+    /// The attempt's first error. Downloads that still wait for their turn fail with it instead of starting.
+    failure: Arc<OnceLock<SnapshotError>>,
+}
 
 /// The state of an attempt, and in the end its result. Writing the manifest is left to the caller.
 pub struct BackupAttempt {
@@ -83,6 +101,33 @@ enum FetchOutcome {
     Full(Error),
 }
 
+impl OldValues {
+    pub fn new(first_revision: u64) -> OldValues {
+        OldValues { first_revision, saved: AtomicU64::new(0) }
+    }
+
+    pub fn saved(&self) -> u64 {
+        self.saved.load(Ordering::Relaxed)
+    }
+
+    /// Counts the saved value of `record`, if it is old.
+    pub fn record_saved(&self, record: &BackupRecord) {
+        // A node that reports no revisions sends 0. Its values may be new.
+        if (1..=self.first_revision).contains(&record.modify_revision) {
+            self.saved.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Downloads {
+    /// Lets the running downloads finish after `error` has ended the attempt, and starts no others.
+    async fn finish_running(self, error: &SnapshotError) {
+        self.failure.get_or_init(|| error.clone());
+        // The next attempt fetches the values that fail here, and meets a lasting error again.
+        self.tasks.join_all().await;
+    }
+}
+
 impl BackupAttempt {
     /// Saves the snapshot's keys that begin with `prefix`, and their values. Skips the values in `too_large`,
     /// which an earlier attempt found too large for the file system.
@@ -91,7 +136,31 @@ impl BackupAttempt {
         repository: &Arc<Repository>,
         prefix: &[u8],
         too_large: &HashSet<blake3::Hash>,
+        old_values: &Arc<OldValues>,
         progress: &Arc<dyn Progress>,
+    ) -> Result<BackupAttempt, SnapshotError> {
+        let mut downloads = Downloads::default();
+        let result =
+            Self::save_keys(snapshot, repository, prefix, too_large, old_values, progress, &mut downloads)
+                .await;
+
+        // A node goes on sending a value after its snapshot has ended. A video may take longer than any snapshot
+        // lasts, and would never be saved if its download were dropped.
+        if let Err(error @ SnapshotError::Over(_)) = &result {
+            downloads.finish_running(error).await;
+        }
+        result
+    }
+
+    /// Does the work of [`BackupAttempt::run`]. After an error, `downloads` has those that are unfinished.
+    async fn save_keys(
+        snapshot: Arc<client::Snapshot>,
+        repository: &Arc<Repository>,
+        prefix: &[u8],
+        too_large: &HashSet<blake3::Hash>,
+        old_values: &Arc<OldValues>,
+        progress: &Arc<dyn Progress>,
+        downloads: &mut Downloads,
     ) -> Result<BackupAttempt, SnapshotError> {
         let cluster_id = snapshot.cluster().map(|id| id.to_string()).unwrap_or_default();
         let mut attempt = BackupAttempt {
@@ -108,7 +177,6 @@ impl BackupAttempt {
         };
 
         let pacer = Arc::new(Pacer::new(BLOBS_MAX));
-        let mut tasks = JoinSet::new();
         let mut after = Bytes::new();
         loop {
             let page = snapshot.keys(prefix, &after).await?;
@@ -127,8 +195,8 @@ impl BackupAttempt {
                 let is_repair = repository.is_suspect(&hash);
                 let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
                 attempt.record_folder(repository, FileKind::Blob, &hash);
-                while tasks.len() >= tasks_max || attempt.fetching.contains(&hash) {
-                    attempt.join_next_fetch(&mut tasks).await?;
+                while downloads.tasks.len() >= tasks_max || attempt.fetching.contains(&hash) {
+                    attempt.join_next_fetch(downloads).await?;
                 }
 
                 if let Some(cause) = attempt.causes.get(&hash).copied() {
@@ -147,9 +215,20 @@ impl BackupAttempt {
                     let repository = repository.clone();
                     let progress = progress.clone();
                     let pacer = pacer.clone();
-                    tasks.spawn(async move {
-                        let download = fetch(&snapshot, repository, hash, &record, &*progress);
+                    let old_values = old_values.clone();
+                    let failure = downloads.failure.clone();
+                    downloads.tasks.spawn(async move {
+                        let download = async {
+                            if let Some(error) = failure.get() {
+                                return Err(error.clone());
+                            }
+                            let fetched = fetch(&snapshot, repository, hash, &record, &*progress).await;
+                            fetched.map_err(|error| failure.get_or_init(|| error).clone())
+                        };
                         let fetched = pacer.run(record.size, download).await;
+                        if matches!(fetched, Ok(FetchOutcome::Saved)) {
+                            old_values.record_saved(&record);
+                        }
                         (hash, record, fetched)
                     });
                 }
@@ -159,8 +238,8 @@ impl BackupAttempt {
             after = last_key;
         }
 
-        while !tasks.is_empty() {
-            attempt.join_next_fetch(&mut tasks).await?;
+        while !downloads.tasks.is_empty() {
+            attempt.join_next_fetch(downloads).await?;
         }
 
         attempt.missing_bytes += attempt.overhead_bytes();
@@ -205,11 +284,8 @@ impl BackupAttempt {
     }
 
     /// Waits for one download to end, if any is running, and records its outcome.
-    async fn join_next_fetch(
-        &mut self,
-        tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<FetchOutcome, SnapshotError>)>,
-    ) -> Result<(), SnapshotError> {
-        let Some(task_result) = tasks.join_next().await else { return Ok(()) };
+    async fn join_next_fetch(&mut self, downloads: &mut Downloads) -> Result<(), SnapshotError> {
+        let Some(task_result) = downloads.tasks.join_next().await else { return Ok(()) };
         let (hash, record, fetched) = task_result.expect("fetching a blob does not panic");
         self.fetching.remove(&hash);
         match fetched? {

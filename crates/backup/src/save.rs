@@ -2,7 +2,9 @@
 //!
 //! - If the snapshot expires before everything is read, because its node stops, needs the space or cannot
 //!   read its state, a newer one is begun, on another node if this one made no progress. What is in the
-//!   folder by then is not fetched again. The number of attempts is bounded.
+//!   folder by then is not fetched again.
+//! - An attempt that saves an [old value](OldValues) does not count, so a backup may take any time. The number
+//!   of other attempts is bounded, so a backup that is slower than the cluster's writers still ends.
 //! - If the disk is full, space is [freed](crate::prune) and the backup is tried again, until no backup is
 //!   left to trim.
 //! - The cluster learns only of complete backups of all keys, and never of stale ones.
@@ -15,7 +17,7 @@ use proto::v1::{CompleteBackupRequest, Reason};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    attempt::{BackupAttempt, UnsavedKey, UnsavedReason},
+    attempt::{BackupAttempt, OldValues, UnsavedKey, UnsavedReason},
     manifest::Manifest,
     progress::Progress,
     prune::{PendingBackup, PruneBlocker, PruneReport, Pruner, SpaceRemedy},
@@ -29,8 +31,8 @@ use transfer::{
 
 /// Limit on consecutive attempts without progress: one for each of up to 7 nodes.
 const FRUITLESS_MAX: u32 = 7;
-/// Limit on all failed attempts. It is needed because in a cluster that is written to, each attempt finds
-/// something new to save.
+/// Limit on the failed attempts that save no old value. It is needed because in a cluster that is written to,
+/// each attempt finds something new to save.
 const ATTEMPTS_MAX: u32 = 50;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -70,6 +72,9 @@ pub struct SavedBackup {
 /// What the attempts so far have found.
 #[derive(Default)]
 struct RetryState {
+    /// `None` until the first snapshot is taken.
+    old_values: Option<Arc<OldValues>>,
+    /// The number of failed attempts that saved no old value.
     failures: u32,
     /// The number of consecutive failures without progress.
     fruitless: u32,
@@ -77,6 +82,15 @@ struct RetryState {
     avoided_nodes: Vec<u64>,
     /// The values that are too large for the file system. Later attempts skip them.
     too_large: HashSet<blake3::Hash>,
+}
+
+/// What a failed attempt has added to the folder.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Gain {
+    Nothing,
+    /// Key files, or values that were written after the first snapshot.
+    NewData,
+    OldValue,
 }
 
 impl Saver<'_> {
@@ -140,12 +154,16 @@ impl Saver<'_> {
             };
 
             let node = snapshot.node_id();
+            let first = || Arc::new(OldValues::new(snapshot.head.revision));
+            let old_values = retries.old_values.get_or_insert_with(first).clone();
+            let old_values_before = old_values.saved();
             let written_before = self.repository.written();
             match BackupAttempt::run(
                 snapshot,
                 &self.repository,
                 self.prefix,
                 &retries.too_large,
+                &old_values,
                 &self.progress,
             )
             .await
@@ -158,7 +176,14 @@ impl Saver<'_> {
                 Err(SnapshotError::Final(error)) => return Err(error),
                 Err(error) if self.source.cluster().is_none() => return Err(error.into_error()),
                 Err(SnapshotError::Over(error) | SnapshotError::Missing(error)) => {
-                    retries.record_failure(node, self.repository.written() != written_before, &error)?;
+                    let gain = if old_values.saved() > old_values_before {
+                        Gain::OldValue
+                    } else if self.repository.written() != written_before {
+                        Gain::NewData
+                    } else {
+                        Gain::Nothing
+                    };
+                    retries.record_failure(node, gain, &error)?;
                     self.pause(&error.message).await;
                 }
             }
@@ -230,11 +255,14 @@ fn disk_full_error(error: &Error, missing_bytes: u64, next: String) -> Error {
 
 impl RetryState {
     /// Records an attempt that ended early. Fails if it was the last one.
-    fn record_failure(&mut self, node: u64, has_written: bool, error: &Error) -> Result<(), Error> {
-        self.failures += 1;
+    fn record_failure(&mut self, node: u64, gain: Gain, error: &Error) -> Result<(), Error> {
+        if gain != Gain::OldValue {
+            self.failures += 1;
+        }
+
         let is_damaged = error.reason == Reason::Unreadable;
         // A damaged node fails at the same key again, whatever it delivers before.
-        if has_written && !is_damaged {
+        if gain != Gain::Nothing && !is_damaged {
             self.fruitless = 0;
         } else {
             self.fruitless += 1;
@@ -249,9 +277,20 @@ impl RetryState {
             return Ok(());
         }
 
-        let message = format!("giving up after {} attempts: {}", self.failures, error.message);
+        let is_outrun = self.fruitless < FRUITLESS_MAX && !is_damaged;
+        let message = if is_outrun {
+            format!(
+                "giving up after {ATTEMPTS_MAX} attempts that saved only new data, because the cluster changes \
+                 faster than the backup can follow: {}",
+                error.message
+            )
+        } else {
+            format!("giving up after {} attempts: {}", self.failures.max(self.fruitless), error.message)
+        };
         let next = if is_damaged {
             "`rusty-kv scrub` finds and repairs damage; then run the backup again".into()
+        } else if is_outrun {
+            "the same command resumes; if it fails again, use a faster link or disk".into()
         } else {
             error.next.clone()
         };
@@ -261,17 +300,48 @@ impl RetryState {
 
 #[cfg(test)]
 mod tests {
+    use proto::v1::BackupRecord;
+
     use super::*;
 
+    /// Fails up to 1,000 attempts, whose gains repeat `gains`. Returns the number of the one that ends the backup,
+    /// and the message.
+    fn last_attempt(gains: &[Gain], reason: Reason) -> Option<(u32, String)> {
+        let mut retries = RetryState::default();
+        let error = Error::new(Kind::NotExecuted, "", "").because(reason);
+        (1..1_000).zip(gains.iter().cycle()).find_map(|(number, gain)| {
+            Some((number, retries.record_failure(1, *gain, &error).err()?.message))
+        })
+    }
+
     #[test]
-    fn attempts_are_bounded() {
-        let count = |has_written, reason| {
-            let mut retries = RetryState::default();
-            let error = Error::new(Kind::NotExecuted, "", "").because(reason);
-            (1..1_000).find(|_| retries.record_failure(1, has_written, &error).is_err())
-        };
-        assert_eq!(count(false, Reason::Changed), Some(FRUITLESS_MAX));
-        assert_eq!(count(true, Reason::Unreadable), Some(FRUITLESS_MAX));
-        assert_eq!(count(true, Reason::Changed), Some(ATTEMPTS_MAX));
+    fn attempts_without_progress_are_bounded() {
+        let expected = Some((FRUITLESS_MAX, "giving up after 7 attempts: ".into()));
+        assert_eq!(last_attempt(&[Gain::Nothing], Reason::Changed), expected);
+        assert_eq!(last_attempt(&[Gain::NewData], Reason::Unreadable), expected);
+        assert_eq!(last_attempt(&[Gain::OldValue], Reason::Unreadable), expected);
+    }
+
+    #[test]
+    fn attempts_that_save_old_values_do_not_count() {
+        assert_eq!(last_attempt(&[Gain::OldValue], Reason::Changed), None);
+        let (number, _) = last_attempt(&[Gain::OldValue, Gain::NewData], Reason::Changed).unwrap();
+        assert_eq!(number, 2 * ATTEMPTS_MAX);
+    }
+
+    #[test]
+    fn backup_that_is_slower_than_the_writers_ends_and_says_why() {
+        let (number, message) = last_attempt(&[Gain::NewData], Reason::Changed).unwrap();
+        assert_eq!(number, ATTEMPTS_MAX);
+        assert!(message.contains("the cluster changes faster"), "{message}");
+    }
+
+    #[test]
+    fn value_is_old_up_to_the_first_snapshot_unless_its_revision_is_unknown() {
+        for (modify_revision, expected) in [(0, 0), (1, 1), (70, 1), (71, 0)] {
+            let old_values = OldValues::new(70);
+            old_values.record_saved(&BackupRecord { modify_revision, ..BackupRecord::default() });
+            assert_eq!(old_values.saved(), expected, "{modify_revision}");
+        }
     }
 }

@@ -1,9 +1,10 @@
 //! Tests which backups are kept, and what `backup` and `restore` report, on a fake node.
 
-use std::fs;
+use std::{fs, sync::Arc};
 
 use proto::v1::{self, Reason};
 use serde_json::{Value, json};
+use tokio::sync::Barrier;
 
 use crate::common::fake::{Fake, not_executed};
 use crate::common::{User, expect, object};
@@ -316,6 +317,17 @@ fn a_key_with_an_unknown_role_is_not_restored() {
     assert!(said.contains("RKLATER has an unknown role"), "{said}");
     let restored = new.state.objects.lock().unwrap().keys.clone();
     assert!(matches!(&restored[..], [only] if only.id == "RKREAD"), "{restored:?}");
+}
+
+#[test]
+fn download_outlasts_its_snapshot() {
+    let (user, node) = (User::new("outlasts"), Fake::start());
+    node.insert(b"video", &vec![7; 600_000]);
+    node.state.objects.lock().unwrap().snapshot_end = Some(Arc::new(Barrier::new(2)));
+
+    let (_, said) = run(&user, &node, &["backup"], 0);
+    assert!(said.contains("retrying with a newer snapshot"), "{said}");
+    assert_eq!(node.state.objects.lock().unwrap().backup_downloads, 1);
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! The fake node's service `Backup`. It imitates feature level 4, and restores only small values.
 
-use proto::v1::{self, RestoreResult, backup_server};
+use std::time::Duration;
+
+use proto::v1::{self, Outcome, Reason, RestoreResult, backup_server};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::fake::Service;
+use super::fake::{Service, refusal};
 
 const INLINE_BYTES: usize = 64 << 10;
 const CHUNK_BYTES: usize = 256 << 10;
+/// How long a download goes on after `Objects::snapshot_end`.
+const DOWNLOAD_TAIL: Duration = Duration::from_millis(300);
 
 type Stream<T> = tokio_stream::Iter<std::vec::IntoIter<Result<T, Status>>>;
 type Reply<T> = Result<Response<T>, Status>;
@@ -37,6 +41,15 @@ impl backup_server::Backup for Service {
         self.0.enter("read_keys").await?;
         let v1::ReadKeysRequest { prefix, after, .. } = request.into_inner();
 
+        let snapshot_end = self.0.objects.lock().unwrap().snapshot_end.clone();
+        if let Some(barrier) = snapshot_end
+            && !after.is_empty()
+        {
+            barrier.wait().await;
+            self.0.objects.lock().unwrap().snapshot_end = None;
+            return Err(refusal(Outcome::NotExecuted, Reason::Changed, ""));
+        }
+
         let mut records = Vec::new();
         for (key, (_, value)) in self.0.data.lock().unwrap().iter() {
             let mut record = v1::BackupRecord { key: key.clone().into(), ..Default::default() };
@@ -55,6 +68,13 @@ impl backup_server::Backup for Service {
     }
 
     async fn read_value(&self, request: Request<v1::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
+        self.0.objects.lock().unwrap().backup_downloads += 1;
+        let snapshot_end = self.0.objects.lock().unwrap().snapshot_end.clone();
+        if let Some(barrier) = snapshot_end {
+            barrier.wait().await;
+            tokio::time::sleep(DOWNLOAD_TAIL).await;
+        }
+
         let value = self.0.data.lock().unwrap()[&request.into_inner().key[..]].1.clone();
         stream(value.chunks(CHUNK_BYTES).map(|chunk| v1::ReadValueResponse { chunk: chunk.to_vec().into() }))
     }

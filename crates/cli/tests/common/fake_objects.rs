@@ -25,6 +25,10 @@ pub struct Objects {
     pub rotation_requests: Vec<u64>,
     /// What the last backup has reported for the alerts.
     pub backup_report: Option<v1::ReportProtectedRequest>,
+    /// Set this to a barrier for two to end the next snapshot while its only large value is being sent.
+    pub snapshot_end: Option<std::sync::Arc<tokio::sync::Barrier>>,
+    /// The number of downloads that backups have begun.
+    pub backup_downloads: usize,
     /// The addresses at which the node claims to serve HTTP.
     pub addresses: Vec<String>,
 }
