@@ -7,16 +7,22 @@
 //!
 //! In a nested `Result`, the inner error concerns one file, and the outer one ends the whole write.
 
-use std::{cell::Cell, io, path::Path, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    io,
+    path::Path,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{
     proof::now_ms,
     rclone::UploadSource,
     rclone_log::{FileVerdict, RcloneResult, is_name_forbidden},
-    session::{Session, Upload},
+    session::{ListedFile, Session, Upload},
     tmpfs::cannot_stage,
 };
 use crate::{
@@ -27,8 +33,11 @@ use client::Error;
 
 /// The remote folder for parts. The manual's recovery excludes all names that begin with `.rusty-kv-mirror`.
 const FOLDER: &str = ".rusty-kv-mirror-parts";
-/// The age at which a part is deleted. Another board or `mirror check` may still be writing a younger one.
+/// How long a part must seem unchanged before it is deleted. Another board or `mirror check` may still be
+/// writing a younger one.
 const STALE_AFTER: Duration = Duration::from_hours(1);
+/// How long a part that seems stale is watched for growth. New files wait that long after a takeover.
+const GROWTH_WAIT: Duration = Duration::from_secs(5);
 /// How often a rename is tried, so that a broken connection is not mistaken for a server that forbids
 /// renames.
 const RENAME_ATTEMPTS: u32 = 2;
@@ -41,6 +50,8 @@ const RENAME_PAUSE: Duration = Duration::from_hours(24);
 pub struct PartWriter {
     /// When the server last accepted a file only under its final name.
     rename_refused_at: Cell<Option<Instant>>,
+    /// The paths of this process's parts. A path lives as long as its write, even if that is cancelled.
+    own_parts: RefCell<Vec<Weak<str>>>,
 }
 
 impl PartWriter {
@@ -80,7 +91,7 @@ impl PartWriter {
 
         let mut parts = Vec::new();
         for upload in group {
-            parts.push(write_part(session, upload).await?);
+            parts.push(self.write_part(session, upload).await?);
         }
 
         // Sync before renaming, or a power cut could keep the new name and lose the contents.
@@ -95,6 +106,42 @@ impl PartWriter {
             verdicts.push((upload.name.clone(), verdict));
         }
         Ok(verdicts)
+    }
+
+    /// Transfers a file to a new part, and returns the part's path.
+    async fn write_part(
+        &self,
+        session: &Session,
+        upload: &Upload,
+    ) -> Result<Result<Arc<str>, String>, Error> {
+        // Create the final folder first. A file whose folder cannot exist is retried forever, and must not be
+        // transferred each time.
+        if let Some((folder, _)) = upload.name.rsplit_once('/')
+            && let Err(why) = session.create_folder(folder).await?
+        {
+            return Ok(Err(why));
+        }
+
+        let part = self.new_part(now_ms())?;
+        if let Err(why) = session.copy(upload, &part).await? {
+            discard(session, &part).await?;
+            // Keep the random name out of the message, because the worker suppresses only identical warnings.
+            return Ok(Err(why.replace(&*part, &upload.name)));
+        }
+        Ok(Ok(part))
+    }
+
+    /// Returns the path for a new part. The part is not stale as long as the caller holds this path.
+    fn new_part(&self, now_ms: u64) -> Result<Arc<str>, Error> {
+        let random = getrandom::u64().map_err(|error| {
+            Error::file("cannot name a temporary file", io::Error::other(error.to_string()))
+        })?;
+        let part = Arc::from(format!("{FOLDER}/{}", part_name(now_ms, random)));
+
+        let mut own_parts = self.own_parts.borrow_mut();
+        own_parts.retain(|own| own.strong_count() > 0);
+        own_parts.push(Arc::downgrade(&part));
+        Ok(part)
     }
 
     /// Gives a complete part its final name. If the server keeps refusing, sends the file again, in place.
@@ -123,17 +170,40 @@ impl PartWriter {
         }
         Ok(verdict)
     }
-}
 
-/// Deletes the parts that interrupted transfers have left, as far as the server allows that.
-pub async fn delete_stale_parts(session: &Session) -> Result<(), Error> {
-    for name in session.list_unchanged(FOLDER, STALE_AFTER).await?.unwrap_or_default() {
-        // A complete part has the modification time of its picture, so only its name tells its age.
-        if is_old_part(&name, now_ms()) {
-            discard(session, &format!("{FOLDER}/{name}")).await?;
+    /// Deletes the parts that interrupted transfers have left, as far as the server allows that.
+    pub async fn delete_stale_parts(&self, session: &Session) -> Result<(), Error> {
+        let list = async || Ok(session.list_unchanged(FOLDER, STALE_AFTER).await?.unwrap_or_default());
+        for part in self.stale_parts(list, now_ms()).await? {
+            discard(session, &part).await?;
         }
+        Ok(())
     }
-    Ok(())
+
+    /// Returns the paths of the parts that nobody writes any more. `list` returns the files whose time at the
+    /// server is old. That alone proves nothing: a server's clock may be behind, and FTP may list local times.
+    async fn stale_parts(
+        &self,
+        list: impl AsyncFn() -> Result<Vec<ListedFile>, Error>,
+        now_ms: u64,
+    ) -> Result<Vec<String>, Error> {
+        let path_of = |file: &ListedFile| format!("{FOLDER}/{}", file.name);
+        let mut files = list().await?;
+        // A complete part has the modification time of its picture, so only its name tells its age.
+        files.retain(|file| is_old_part(&file.name, now_ms) && !self.is_writing(&path_of(file)));
+        if files.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        // Another process, such as `mirror check`, may be writing one of them.
+        sleep(GROWTH_WAIT).await;
+        let files_later = list().await?;
+        Ok(files.iter().filter(|file| files_later.contains(file)).map(path_of).collect())
+    }
+
+    fn is_writing(&self, part: &str) -> bool {
+        self.own_parts.borrow().iter().filter_map(Weak::upgrade).any(|own| *own == *part)
+    }
 }
 
 /// Lists the files below a local folder. Their paths within it become their names at the remote.
@@ -146,27 +216,6 @@ fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
         }
     }
     Ok(uploads)
-}
-
-/// Transfers a file to a new part, and returns the part's path.
-async fn write_part(session: &Session, upload: &Upload) -> Result<Result<String, String>, Error> {
-    // Create the final folder first. A file whose folder cannot exist is retried forever, and must not be
-    // transferred each time.
-    if let Some((folder, _)) = upload.name.rsplit_once('/')
-        && let Err(why) = session.create_folder(folder).await?
-    {
-        return Ok(Err(why));
-    }
-
-    let random = getrandom::u64()
-        .map_err(|error| Error::file("cannot name a temporary file", io::Error::other(error.to_string())))?;
-    let part = format!("{FOLDER}/{}", part_name(now_ms(), random));
-    if let Err(why) = session.copy(upload, &part).await? {
-        discard(session, &part).await?;
-        // Keep the random name out of the message, because the worker suppresses only identical warnings.
-        return Ok(Err(why.replace(&part, &upload.name)));
-    }
-    Ok(Ok(part))
 }
 
 /// Transfers a file directly to its final name, unless that name is taken.
@@ -224,5 +273,35 @@ mod tests {
         for foreign in ["1-ab.part", "1-00000000000000ab.jpg", "video.part", "a/1-00000000000000ab.part"] {
             assert!(!is_old_part(foreign, now_ms), "{foreign}");
         }
+    }
+
+    const DAY_MS: u64 = 86_400_000;
+
+    fn listed(part: &str, size: i64) -> ListedFile {
+        ListedFile { name: part.rsplit('/').next().unwrap().into(), size }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn own_part_is_spared_until_its_write_ends() {
+        let writer = PartWriter::default();
+        let part = writer.new_part(0).unwrap();
+        let path = part.to_string();
+        let list = async || Ok(vec![listed(&path, 100)]);
+        assert_eq!(writer.stale_parts(list, DAY_MS).await.unwrap(), [""; 0]);
+
+        drop(part);
+        assert_eq!(writer.stale_parts(list, DAY_MS).await.unwrap(), [path.as_str()]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn part_of_another_process_is_spared_while_it_grows() {
+        let other = PartWriter::default();
+        let [growing, abandoned] = [0, 0].map(|started_ms| other.new_part(started_ms).unwrap());
+        let started_at = Instant::now();
+        let list = async || {
+            let growth = i64::from(started_at.elapsed() >= GROWTH_WAIT);
+            Ok(vec![listed(&growing, 100 + growth), listed(&abandoned, 100)])
+        };
+        assert_eq!(PartWriter::default().stale_parts(list, DAY_MS).await.unwrap(), [&*abandoned]);
     }
 }

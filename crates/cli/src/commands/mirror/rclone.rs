@@ -20,7 +20,7 @@ use tokio::{io::AsyncReadExt as _, process::Command, task::spawn_blocking};
 use super::{
     config::{Destination, join, split_remote},
     disk::LocalDisk,
-    parts::{PartWriter, delete_stale_parts},
+    parts::PartWriter,
     rclone_log::{RcloneResult, is_damage, is_denied, is_refused, is_withheld, remote_error},
     session::Session,
     tmpfs::{cannot_stage, temp_dir_in_memory},
@@ -270,7 +270,7 @@ impl Rclone {
     /// Deletes the temporary files that interrupted transfers have left on a file server or a disk.
     pub async fn delete_stale_parts(&self) -> Result<(), Error> {
         let Some(session) = self.session().await? else { return Ok(()) };
-        Box::pin(delete_stale_parts(session)).await
+        Box::pin(self.part_writer.delete_stale_parts(session)).await
     }
 
     /// Writes files with a credential that may not look them up. rclone tries the lookups anyway, and treats

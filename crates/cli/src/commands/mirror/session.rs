@@ -75,6 +75,13 @@ impl Upload {
     }
 }
 
+/// A file in a folder at the remote.
+#[derive(PartialEq, Eq)]
+pub struct ListedFile {
+    pub name: String,
+    pub size: i64,
+}
+
 /// The newest daemon. It runs only while a request or the idle timer holds a strong reference.
 struct StartedDaemon {
     daemon: Weak<Daemon>,
@@ -191,19 +198,23 @@ impl Session {
         Ok(response.is_ok_and(|stat| stat["item"]["IsDir"].as_bool() == Some(true)))
     }
 
-    /// Returns the names of the files in a folder that were last modified at least `age` ago.
+    /// Returns the files in a folder that, by the server's times, were last modified at least `age` ago.
     pub async fn list_unchanged(
         &self,
         folder: &str,
         age: Duration,
-    ) -> Result<Result<Vec<String>, String>, Error> {
+    ) -> Result<Result<Vec<ListedFile>, String>, Error> {
         let options = json!({"filesOnly": true, "noMimeType": true});
         let filter = json!({"MinAge": format!("{}s", age.as_secs())});
         let parameters = json!({"fs": self.root, "remote": folder, "opt": options, "_filter": filter});
 
         Ok(self.call("operations/list", parameters).await?.map(|listing| {
             let files = listing["list"].as_array().into_iter().flatten();
-            files.filter_map(|file| file["Name"].as_str().map(str::to_owned)).collect()
+            files
+                .filter_map(|file| {
+                    Some(ListedFile { name: file["Name"].as_str()?.into(), size: file["Size"].as_i64()? })
+                })
+                .collect()
         }))
     }
 
