@@ -194,6 +194,22 @@ pub fn no_answer(survey: &Survey) -> Error {
     permanent_failure(&failures).unwrap_or_else(|| no_node_answers(&failures, ""))
 }
 
+/// Explains why a search has not found the cluster. `browse_error` says what mDNS has shown, and `failures` has
+/// the failure at each remembered address.
+pub(crate) fn not_found(browse_error: Error, failures: &BTreeMap<Peer, NodeError>) -> Error {
+    if browse_error.kind != Kind::NotExecuted || failures.is_empty() {
+        return browse_error;
+    }
+
+    // A node that locks this user out explains more than an empty browse.
+    locked_out(failures).unwrap_or_else(|| {
+        let message = format!("no node answers: {}; {}", describe_failures(failures), browse_error.message);
+        let next = "check power and network of the boards, and that rusty-kvd runs there; or name another node \
+                    with --addr HOST";
+        Error::new(Kind::NotExecuted, message, next)
+    })
+}
+
 /// Returns an error if this user's login was revoked, or if some nodes lock the user out and none admits
 /// them. Silent nodes are ignored, because they would not admit the user either.
 pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {

@@ -120,7 +120,8 @@ pub(crate) async fn find_connected(
     login: Option<&Login>,
     time: Duration,
 ) -> Result<(Found, Vec<Arc<Node>>), Error> {
-    let deadline = Instant::now() + time;
+    let started_at = Instant::now();
+    let deadline = started_at + time;
     let mut known = cache.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
         known = with_login_addresses(known, login.cluster_id, &login.cluster_name, &login.peers);
@@ -137,7 +138,7 @@ pub(crate) async fn find_connected(
     // and only a caller who has allowed extra time waits for them.
     let is_patient = time > Options::default().timeout;
     let found = loop {
-        let found = search(wanted, login, &known_ids, &mut probes, deadline).await;
+        let found = search(wanted, login, &known_ids, &mut probes, started_at, deadline).await;
         let is_missing = found.as_ref().is_err_and(|error| error.kind == Kind::NotExecuted);
         let may_answer = is_patient && probes.is_dialling();
         if !is_missing || !may_answer || Instant::now() + SETTLE_TIME >= deadline {
@@ -153,12 +154,14 @@ pub(crate) async fn find_connected(
     Ok((found, connections))
 }
 
-/// Chooses among the clusters that the probes and one browse show. `known_ids` are the remembered ones.
+/// Chooses among the clusters that the probes and one browse show. `known_ids` are the remembered ones, and
+/// `started_at` is when the first search began.
 async fn search(
     wanted: Option<&str>,
     login: Option<&Login>,
     known_ids: &[ClusterId],
     probes: &mut Probes,
+    started_at: Instant,
     deadline: Instant,
 ) -> Result<Found, Error> {
     // Skip the browse if exactly one remembered cluster answers; others of its name may no longer exist. With
@@ -177,21 +180,17 @@ async fn search(
         _ => UNKNOWN_CLUSTER_SETTLE_TIME,
     };
     let seen = tokio::select! {
-        seen = browse(browse_time, settle) => seen,
+        seen = collect_announcements(browse_time, settle) => seen,
         true = probes.await_proof(), if is_named => Ok(Vec::new()),
     };
     probes.settle(deadline).await;
     let proven = probes.proven();
-    let failures = probes.failures();
+    let not_found = |error| explain::not_found(error, &probes.failures());
 
-    // A node that locks this user out explains more than an empty browse, so report the lockout.
-    let prefer_lockout = |error: Error| match error.kind {
-        Kind::NotExecuted => explain::locked_out(&failures).unwrap_or(error),
-        _ => error,
-    };
-    let seen = match seen {
-        Err(_) if !proven.is_empty() => Vec::new(),
-        seen => seen.map_err(prefer_lockout)?,
+    let seen = if proven.is_empty() {
+        seen.and_then(|seen| require_any(seen, started_at.elapsed())).map_err(not_found)?
+    } else {
+        seen.unwrap_or_default()
     };
 
     let (proven, seen) = match login {
@@ -200,8 +199,7 @@ async fn search(
     };
     // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
     // to say so, because advice to log in would mislead the user.
-    choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen)
-        .map_err(prefer_lockout)
+    choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(not_found)
 }
 
 /// Selects the login whose cluster is in reach. Tries the `given` addresses if that is `Some`, and otherwise
@@ -356,17 +354,39 @@ fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
     )
 }
 
-/// Collects the nodes that announce themselves, for at most `limit`. Fails if there are none.
+/// Like `collect_announcements`, but fails if there are no nodes.
+async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
+    require_any(collect_announcements(limit, settle).await?, limit)
+}
+
+/// Fails if no node was seen. `waited` is only for the message.
+fn require_any(seen: Vec<Seen>, waited: Duration) -> Result<Vec<Seen>, Error> {
+    if seen.is_empty() {
+        return Err(mdns_error(discovery::Error::Silence {
+            interfaces: Scope::Everywhere.interfaces(),
+            waited,
+        }));
+    }
+    Ok(seen)
+}
+
+fn mdns_error(error: discovery::Error) -> Error {
+    Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT)
+}
+
+/// Collects the nodes that announce themselves, for at most `limit`.
 ///
 /// `settle` gets the first node that has an address, and returns how much longer to wait for others.
-async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
-    let to_error = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
+async fn collect_announcements(
+    limit: Duration,
+    settle: impl Fn(&Seen) -> Duration,
+) -> Result<Vec<Seen>, Error> {
     let mut nodes: BTreeMap<u64, Seen> = BTreeMap::new();
     let mut deadline = Instant::now() + limit;
     let latest_deadline = deadline;
 
     loop {
-        let discovery = Discovery::start(Scope::Everywhere).map_err(to_error)?;
+        let discovery = Discovery::start(Scope::Everywhere).map_err(mdns_error)?;
         let mut browser = discovery.browse();
         let query_end = Instant::now() + QUERY_TIME;
         while let Ok(Some(event)) = timeout_at(deadline.min(query_end), browser.next()).await {
@@ -393,12 +413,6 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
         }
     }
 
-    if nodes.is_empty() {
-        return Err(to_error(discovery::Error::Silence {
-            interfaces: Scope::Everywhere.interfaces(),
-            waited: limit,
-        }));
-    }
     Ok(nodes.into_values().collect())
 }
 

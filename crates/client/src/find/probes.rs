@@ -117,10 +117,16 @@ impl Probes {
         self.clusters[&id].nodes.clone()
     }
 
-    /// Returns the failures at the addresses of the clusters that are not proven.
+    /// Returns the failures at the addresses of the clusters that are not proven. An unfinished dial counts
+    /// as no answer.
     pub fn failures(&self) -> BTreeMap<Peer, NodeError> {
         let unproven = self.clusters.values().filter(|probe| probe.nodes.is_empty() && probe.login_applies);
-        unproven.flat_map(|probe| probe.failures.clone()).collect()
+        let mut failures = BTreeMap::new();
+        for probe in unproven {
+            failures.extend(probe.dials.iter().map(|(peer, dial)| (peer.clone(), dial.no_answer())));
+            failures.extend(probe.failures.clone());
+        }
+        failures
     }
 
     async fn record_next(&mut self) {
