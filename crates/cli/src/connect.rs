@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use client::{AddressCache, Client, Error, Login, Logins, Targets, admission, find, matches_cluster};
 use proto::v1::Reason;
 
-use crate::{local_node::socket, settings::Settings};
+use crate::{local_node::socket, refusal::record_local_login, settings::Settings};
 
 const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -103,7 +103,9 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
         && peers.is_none()
         && let Some(socket) = socket::present()
     {
-        match admission::log_in_locally(&socket, options.timeout / 2).await {
+        let login = admission::log_in_locally(&socket, options.timeout / 2).await;
+        record_local_login(&socket, &login);
+        match login {
             // A user who may read a node's files needs no token on its board.
             Ok(login) if is_wanted(&login) => {
                 peers = Some(login.peers.clone());

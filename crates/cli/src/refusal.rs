@@ -1,11 +1,14 @@
 //! Explains refusals whose cause is on this board.
 //!
-//! Root gets access through the board's own node. That fails if the node is stopped or has joined no cluster,
-//! and it is not tried if root has a stored login. The nodes that refuse root cannot know any of this.
+//! Root gets access through the board's own node. That fails if the node is stopped, hangs or has joined no
+//! cluster, and it is not tried if root has a stored login. The nodes that refuse root cannot know any of this.
 
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use client::{Error, Logins, Reason, admission};
+use client::{Error, Login, Logins, Reason, admission};
+use rustix::fs::{Access, access};
 
 use crate::{local_node::socket, settings::Settings};
 
@@ -14,6 +17,19 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 const JOIN: &str = "run `sudo rusty-kv token new` on a member, and here the line that it prints: \
                     sudo rusty-kv cluster join TOKEN";
+
+const CHECK_NODE: &str = "check it with `systemctl status rusty-kv`, and restart it if it hangs";
+
+/// Whether this board's node has left the last request for a login unanswered. Asking it again for the message
+/// would take the command beyond its time limit.
+static IS_OWN_NODE_SILENT: AtomicBool = AtomicBool::new(false);
+
+/// Records how this board's node has responded to a request for a login, to explain a later refusal by the others.
+pub fn record_local_login(socket: &Path, login: &Result<Login, Error>) {
+    // A node gives a reason for each refusal. A user who may not open the socket does need sudo.
+    let is_unanswered = login.as_ref().is_err_and(|error| error.reason == Reason::Unspecified);
+    IS_OWN_NODE_SILENT.store(is_unanswered && access(socket, Access::WRITE_OK).is_ok(), Ordering::Relaxed);
+}
 
 /// Rewords a refusal if its real cause is on this board. Returns any other error unchanged.
 pub async fn explain_refusal(error: Error, settings: &Settings) -> Error {
@@ -33,6 +49,13 @@ pub async fn explain_refusal(error: Error, settings: &Settings) -> Error {
         let message =
             format!("the node of this board is stopped, and root logs in through it ({})", error.message);
         return Error { message, next: socket::START.into(), ..error };
+    }
+    if IS_OWN_NODE_SILENT.load(Ordering::Relaxed) {
+        let message = format!(
+            "the node of this board does not answer, and root logs in through it ({})",
+            error.message
+        );
+        return Error { message, next: CHECK_NODE.into(), ..error };
     }
     if is_in_no_cluster().await {
         let message = format!("this board has not joined a cluster ({})", error.message);

@@ -1,11 +1,11 @@
 //! `wait`: blocks until the cluster is ready or healthy, so that scripts need no polling loop.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use clap::ArgGroup;
 use proto::v1::Reason;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
     connect::connect,
@@ -23,6 +23,11 @@ use client::{
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for asking all members once.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
+/// This board's node gets 1/n of the remaining time for its status. If it hangs, the rest finds the other nodes.
+const OWN_STATUS_DIVISOR: u32 = 4;
+/// The least time in which an attempt to connect can try everything. The error of a shorter attempt may only
+/// say that its time was short.
+const FULL_ATTEMPT_TIME: Duration = Duration::from_secs(4);
 /// The key for a read that needs a leader and a quorum. Any key will do, as long as the login allows it.
 const PROBE_KEY: &[u8] = b"ready?";
 
@@ -63,7 +68,8 @@ async fn connect_and_wait(
     deadline: Instant,
     timeout: Duration,
 ) -> Result<(), Error> {
-    let mut client = connect_until(settings, deadline).await?;
+    // Nodes that are still booting cannot be found yet.
+    let mut client = retry_until(deadline, timeout, async || connect_once(settings, deadline).await).await?;
     if args.healthy {
         return wait_until_healthy(&client, deadline, timeout).await;
     }
@@ -99,31 +105,47 @@ fn is_cluster_chosen(settings: &Settings) -> bool {
     settings.peers.is_some() || settings.cluster.is_some() || settings.login.is_some() || has_logged_in()
 }
 
-/// Connects, retrying until the deadline, because nodes that are still booting cannot be found yet.
-async fn connect_until(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
+/// Repeats `attempt` until the deadline while it is not executed. `timeout` is only for the message.
+async fn retry_until<T>(
+    deadline: Instant,
+    timeout: Duration,
+    attempt: impl AsyncFn() -> Result<T, Error>,
+) -> Result<T, Error> {
+    let mut earlier_error = None;
     loop {
-        let settings = Settings { timeout: Some(time_until(deadline)), ..settings.clone() };
-        match connect(&prefer_own_cluster(settings).await).await {
-            Err(error) if error.kind == Kind::NotExecuted && Instant::now() < deadline => {
-                sleep(POLL_INTERVAL).await
-            }
+        let is_short = time_until(deadline) < FULL_ATTEMPT_TIME;
+        let error = match attempt().await {
+            Err(error) if error.kind == Kind::NotExecuted => error,
             result => return result,
+        };
+        let error = if is_short { earlier_error.unwrap_or(error) } else { error };
+
+        sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
+        if Instant::now() >= deadline {
+            let message = format!("gave up after {} s: {}", timeout.as_secs_f32(), error.message);
+            return Err(Error { message, ..error });
         }
+        earlier_error = Some(error);
     }
 }
 
-/// Points the settings at the cluster of this board's node, if that cluster is open and the user has chosen
-/// none by an option or a login. This works even if other clusters are in sight, or no node announces itself.
-async fn prefer_own_cluster(settings: Settings) -> Settings {
-    let Some(socket) = socket::present() else { return settings };
-    if is_cluster_chosen(&settings) {
-        return settings;
-    }
+async fn connect_once(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
+    let own_socket = if is_cluster_chosen(settings) { None } else { socket::present() };
+    connect(&attempt_settings(settings, own_socket.as_deref(), deadline).await).await
+}
 
-    match admission::local_status(&socket, settings.options().timeout).await {
-        Ok(own) if !own.closed && !own.cluster_id.is_empty() => to_own_cluster(&settings, &own),
-        _ => settings,
+/// Returns the settings for an attempt to connect that ends by `deadline`. They select the cluster of the node
+/// at `own_socket` if that is open, which works even if other clusters are in sight, or no node announces itself.
+async fn attempt_settings(settings: &Settings, own_socket: Option<&Path>, deadline: Instant) -> Settings {
+    let mut settings = settings.clone();
+    if let Some(socket) = own_socket
+        && let Ok(own) = admission::local_status(socket, time_until(deadline) / OWN_STATUS_DIVISOR).await
+        && !own.closed
+        && !own.cluster_id.is_empty()
+    {
+        settings = to_own_cluster(&settings, &own);
     }
+    Settings { timeout: Some(time_until(deadline)), ..settings }
 }
 
 /// Polls the members until the cluster is healthy or `deadline` passes. `timeout` is only for the message.
@@ -147,5 +169,49 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
         }
 
         sleep(POLL_INTERVAL.min(time_until(deadline))).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+    use crate::terminal::console::Format;
+
+    #[tokio::test(start_paused = true)]
+    async fn frozen_own_node_leaves_time_for_the_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("control.sock");
+        let _never_accepts = UnixListener::bind(&socket).unwrap();
+        let settings = Settings {
+            peers: None,
+            cluster: None,
+            login: None,
+            remember: false,
+            timeout: None,
+            output: Format::Text,
+            quiet: false,
+        };
+
+        let deadline = Instant::now() + Duration::from_secs(4);
+        let time_left = attempt_settings(&settings, Some(&socket), deadline).await.timeout.unwrap();
+        assert_eq!(Instant::now() + time_left, deadline);
+        assert_eq!(time_left, Duration::from_secs(3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn retries_end_at_the_deadline_with_the_error_of_the_last_full_attempt() {
+        let timeout = Duration::from_secs(10);
+        let deadline = Instant::now() + timeout;
+        let attempt = async || {
+            let time_left = time_until(deadline);
+            sleep(time_left.min(Duration::from_secs(3) - POLL_INTERVAL)).await;
+            Err::<(), _>(Error::new(Kind::NotExecuted, format!("{time_left:?} were left"), ""))
+        };
+
+        let error = retry_until(deadline, timeout, attempt).await.unwrap_err();
+        assert_eq!(error.message, "gave up after 10 s: 4s were left");
+        assert_eq!(Instant::now(), deadline);
     }
 }

@@ -64,6 +64,15 @@ impl Boards {
         home
     }
 
+    /// Returns the home of a user who has no login, and finds the first board's socket at a default path.
+    fn owner_of_first_board(&self) -> PathBuf {
+        let owner = self.home("owner");
+        let state = owner.join(".local/state/rusty-kv");
+        fs::create_dir_all(&state).unwrap();
+        symlink(self.nodes[0].data_dir(), state.join("50051")).unwrap();
+        owner
+    }
+
     /// The first board creates a cluster in which all boards can be voters, two others join it, and the
     /// administrator logs in.
     async fn close(&self) {
@@ -447,12 +456,7 @@ async fn local_status_without_quorum() {
 async fn wait_outlasts_the_start_of_its_own_node() {
     let mut boards = Boards::up::<3>("starting");
     within(90, "the boards come together", boards.close()).await;
-
-    // The owner of the first board has no login, and does not name the socket, which is at a default path.
-    let owner = boards.home("owner");
-    let state = owner.join(".local/state/rusty-kv");
-    fs::create_dir_all(&state).unwrap();
-    symlink(boards.nodes[0].data_dir(), state.join("50051")).unwrap();
+    let owner = boards.owner_of_first_board();
 
     boards.nodes[0].kill();
     let waits = ["--ready", "--healthy"].map(|until| {
@@ -470,6 +474,28 @@ async fn wait_outlasts_the_start_of_its_own_node() {
     for wait in waits {
         expect_exit(&wait.wait_with_output().unwrap(), 0);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn errors_name_the_nodes_that_hang() {
+    let boards = Boards::up::<3>("frozen");
+    within(90, "the boards come together", boards.close()).await;
+    let owner = boards.owner_of_first_board();
+
+    boards.nodes[0].signal(Signal::STOP);
+    let refusal = expect_exit(&client(&owner, &["--timeout", "8s", "wait", "--ready"]), 5);
+    assert!(refusal.contains("the node of this board does not answer"), "{refusal}");
+    assert!(!refusal.contains("sudo"), "{refusal}");
+
+    // With more than the default timeout, the client searches again and again. No single search takes 5 s.
+    boards.nodes[1..].iter().for_each(|node| node.signal(Signal::STOP));
+    let error = expect_exit(&client(&boards.home("admin"), &["--timeout", "12s", "get", "k"]), 3);
+    for node in &boards.nodes {
+        assert!(error.contains(&node.address()), "{error}");
+    }
+    let (_, waited) = error.split_once(" within ").expect(&error);
+    assert!(waited.split(' ').next().unwrap().parse::<f32>().unwrap() > 5.0, "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
