@@ -11,7 +11,7 @@ use std::{
     pin::Pin,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
     time::Duration,
@@ -51,6 +51,10 @@ pub struct IncomingBudget {
 #[derive(Clone, Debug, Default)]
 pub struct DiscardFlag(Arc<AtomicBool>);
 
+/// The bytes of a request's body that the node has read so far. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub struct ReceivedBytes(Arc<AtomicU64>);
+
 /// A request's body that fails if it exceeds the budget, or arrives too slowly.
 pub struct LimitedBody<B> {
     inner: B,
@@ -63,6 +67,7 @@ pub struct LimitedBody<B> {
     /// Bytes taken from the budget.
     held_bytes: usize,
     pub discard_flag: Option<DiscardFlag>,
+    pub received: Option<ReceivedBytes>,
     _open_stream: OpenStream,
 }
 
@@ -118,6 +123,12 @@ impl DiscardFlag {
     }
 }
 
+impl ReceivedBytes {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 impl<B> LimitedBody<B> {
     /// Wraps a request's body. `rate` is `None` for a stream that may be silent for as long as its client
     /// likes.
@@ -139,6 +150,7 @@ impl<B> LimitedBody<B> {
             budget,
             held_bytes: 0,
             discard_flag: None,
+            received: None,
             _open_stream: open_stream,
         }
     }
@@ -180,6 +192,9 @@ where
             Poll::Ready(Some(Ok(bytes))) => {
                 if let Some(rate_meter) = &mut this.rate_meter {
                     rate_meter.record_bytes(bytes.len(), Instant::now());
+                }
+                if let Some(received) = &this.received {
+                    received.0.fetch_add(bytes.len() as u64, Ordering::Relaxed);
                 }
 
                 // All of these bytes stay in memory until the next call, even those of messages that are

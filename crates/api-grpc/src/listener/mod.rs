@@ -53,6 +53,7 @@ use trust::Principal;
 use self::handshakes::{Handshake, Handshakes};
 
 pub use activity::{OpenStream, StreamActivity};
+pub use body_limits::ReceivedBytes;
 pub use connection::{Connection, ConnectionInfo};
 pub use memory_budget::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
 pub use request_checks::RequestChecksLayer;

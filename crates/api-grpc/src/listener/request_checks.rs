@@ -25,7 +25,7 @@ use node::{
         current_login,
     },
 };
-use proto::v1::Reason;
+use proto::{UPLOAD_ID_METADATA, v1::Reason};
 use tokio::time::timeout;
 use tonic::{
     Status,
@@ -38,7 +38,7 @@ use trust::Role;
 
 use super::{
     ConnectionInfo, OpenStream,
-    body_limits::{DiscardFlag, IncomingBudget, LimitedBody, MinimumRate},
+    body_limits::{DiscardFlag, IncomingBudget, LimitedBody, MinimumRate, ReceivedBytes},
     deadline::timeout_of,
     error_details::DetailsFormat,
     memory_budget::{ConnectionShare, MemoryBudget, SHARE_MAX_BYTES, discard, peek_prefix},
@@ -234,12 +234,19 @@ impl<S> RequestChecks<S> {
             return Ok(AdmittedRequest { request, open_stream, share });
         }
 
+        // The client of an upload with an id asks how much of it has arrived.
+        let received = request.headers().contains_key(UPLOAD_ID_METADATA).then(ReceivedBytes::default);
+        if let Some(received) = &received {
+            request.extensions_mut().insert(received.clone());
+        }
+
         let incoming_budget = self.incoming_budget.clone();
         let body_stream = open_stream.clone();
         let request = request.map(|body| {
             let bytes = AxumBody::new(body).into_data_stream();
             let mut limited = LimitedBody::new(bytes, rate, incoming_budget, body_stream);
             limited.discard_flag = discard_flag;
+            limited.received = received;
             Body::new(AxumBody::from_stream(limited))
         });
         Ok(AdmittedRequest { request, open_stream, share })

@@ -28,7 +28,7 @@ use tokio::task::JoinSet;
 use tonic::{Request, Response, Streaming};
 use trust::Role;
 
-use super::{Services, convert, uploads::UploadId};
+use super::{Services, convert, uploads::UploadCall};
 
 /// Maximum number of large values being streamed to backups.
 pub const VALUES_MAX: usize = 16;
@@ -181,9 +181,9 @@ impl backup_server::Backup for Services {
         request: Request<Streaming<wire::RestoreValueRequest>>,
     ) -> Reply<wire::RestoreValueResponse> {
         self.require_admin_and_backup_level(&request).await?;
-        let id = UploadId::of(&request)?;
+        let call = UploadCall::of(&request)?;
         let from = Caller::of(&request).remote.map(|remote| remote.ip());
-        self.uploads.run(id, |progress| self.receive_value(from, request.into_inner(), progress)).await
+        self.uploads.run(call, |progress| self.receive_value(from, request.into_inner(), progress)).await
     }
 
     async fn restore_access_keys(

@@ -23,7 +23,7 @@ use super::{
     Services,
     batched_calls::BatchedCalls,
     convert::{self, WriteTarget, api_error},
-    uploads::UploadId,
+    uploads::UploadCall,
 };
 use crate::listener::deadline::deadline_of;
 
@@ -94,9 +94,9 @@ impl kv_server::Kv for Services {
             .check_any(Access::Change)
             .map_err(|error| record_refusal(&store, &[], api_error(error)))?;
 
-        let id = UploadId::of(&request)?;
+        let call = UploadCall::of(&request)?;
         let attempt = |progress| receive_upload(store, request.into_inner(), deadline, progress);
-        Ok(Response::new(self.uploads.run(id, attempt).await?))
+        Ok(Response::new(self.uploads.run(call, attempt).await?))
     }
 
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {

@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 use trust::Role;
 
 use super::Services;
+use crate::listener::ReceivedBytes;
 
 /// The most registered attempts, far more than get an upload permit. Further ones run as if they had no id.
 const ATTEMPTS_MAX: usize = 1_024;
@@ -34,26 +35,33 @@ impl uploads_server::Uploads for Services {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
         let id = UploadId { login: caller.login(), number: request.get_ref().upload_id };
-        Ok(Response::new(wire::UploadProgressResponse {
-            replicated_bytes: self.uploads.replicated_bytes(id),
-        }))
+        Ok(Response::new(self.uploads.progress(id)))
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UploadId {
+struct UploadId {
     login: Option<u64>,
     number: u64,
 }
 
-impl UploadId {
-    /// Returns the id in the request's metadata; `None` if the client has given none.
-    pub fn of<T>(request: &Request<T>) -> Result<Option<UploadId>, Error> {
+/// A call that carries an upload with an id.
+#[derive(Clone)]
+pub struct UploadCall {
+    id: UploadId,
+    received: ReceivedBytes,
+}
+
+impl UploadCall {
+    /// Reads the id in the request's metadata; `None` if the client has given none.
+    pub fn of<T>(request: &Request<T>) -> Result<Option<UploadCall>, Error> {
         let Some(value) = request.metadata().get(UPLOAD_ID_METADATA) else { return Ok(None) };
-        match value.to_str().map(str::parse) {
-            Ok(Ok(number @ 1..)) => Ok(Some(UploadId { login: Caller::of(request).login(), number })),
-            _ => Err(malformed(format!("`{UPLOAD_ID_METADATA}` must be a decimal 64-bit number above 0"))),
-        }
+        let Ok(Ok(number @ 1..)) = value.to_str().map(str::parse) else {
+            return Err(malformed(format!("`{UPLOAD_ID_METADATA}` must be a decimal 64-bit number above 0")));
+        };
+
+        let id = UploadId { login: Caller::of(request).login(), number };
+        Ok(Some(UploadCall { id, received: request.extensions().get().cloned().unwrap_or_default() }))
     }
 }
 
@@ -62,6 +70,7 @@ impl UploadId {
 pub struct RunningUploads(Mutex<BTreeMap<UploadId, Attempt>>);
 
 struct Attempt {
+    received: ReceivedBytes,
     progress: BlobProgress,
     /// Tells the attempt to end. The channel closes once it has ended.
     replaced: watch::Sender<()>,
@@ -79,11 +88,12 @@ impl RunningUploads {
     /// which frees its upload permit.
     pub async fn run<T, F: Future<Output = Result<T, Status>>>(
         &self,
-        id: Option<UploadId>,
+        call: Option<UploadCall>,
         attempt: impl FnOnce(BlobProgress) -> F,
     ) -> Result<T, Status> {
         let progress = BlobProgress::default();
-        let Some((mut registration, earlier)) = id.and_then(|id| self.register(id, progress.clone())) else {
+        let Some((mut registration, earlier)) = call.and_then(|call| self.register(call, progress.clone()))
+        else {
             return attempt(progress).await;
         };
 
@@ -103,19 +113,28 @@ impl RunningUploads {
     }
 
     /// Registers an attempt, and also returns the one that it replaces. `None` if the registry is full.
-    fn register(&self, id: UploadId, progress: BlobProgress) -> Option<(Registration<'_>, Option<Attempt>)> {
+    fn register(
+        &self,
+        call: UploadCall,
+        progress: BlobProgress,
+    ) -> Option<(Registration<'_>, Option<Attempt>)> {
+        let UploadCall { id, received } = call;
         let mut attempts = self.0.lock().unwrap();
         if attempts.len() >= ATTEMPTS_MAX && !attempts.contains_key(&id) {
             return None;
         }
 
         let (sender, replaced) = watch::channel(());
-        let earlier = attempts.insert(id, Attempt { progress, replaced: sender });
+        let earlier = attempts.insert(id, Attempt { received, progress, replaced: sender });
         Some((Registration { uploads: self, id, replaced }, earlier))
     }
 
-    fn replicated_bytes(&self, id: UploadId) -> u64 {
-        self.0.lock().unwrap().get(&id).map_or(0, |attempt| attempt.progress.bytes())
+    fn progress(&self, id: UploadId) -> wire::UploadProgressResponse {
+        let report = |attempt: &Attempt| wire::UploadProgressResponse {
+            replicated_bytes: attempt.progress.bytes(),
+            received_bytes: attempt.received.get(),
+        };
+        self.0.lock().unwrap().get(&id).map(report).unwrap_or_default()
     }
 }
 
@@ -139,11 +158,14 @@ mod tests {
 
     use super::*;
 
+    fn call_of(login: u64) -> UploadCall {
+        UploadCall { id: UploadId { login: Some(login), number: 1 }, received: ReceivedBytes::default() }
+    }
+
     #[test]
     fn the_registry_is_bounded_and_holds_only_the_latest_attempts() {
         let uploads = RunningUploads::default();
-        let register =
-            |login| uploads.register(UploadId { login: Some(login), number: 1 }, Default::default());
+        let register = |login| uploads.register(call_of(login), Default::default());
         let first_attempts: Vec<_> = (0..ATTEMPTS_MAX as u64).map(|login| register(login).unwrap()).collect();
         assert!(first_attempts.iter().all(|(_, earlier)| earlier.is_none()), "logins share no ids");
         assert!(register(u64::MAX).is_none());
@@ -159,10 +181,9 @@ mod tests {
     async fn a_retry_ends_the_earlier_attempt_and_gets_its_permit() {
         let uploads = RunningUploads::default();
         let permits = Semaphore::new(1);
-        let id = Some(UploadId { login: None, number: 7 });
         let attempt = |is_stuck| {
             let permits = &permits;
-            uploads.run(id, move |_| async move {
+            uploads.run(Some(call_of(7)), move |_| async move {
                 let _permit = permits.try_acquire().expect("the permit is free");
                 if is_stuck { pending().await } else { Ok(()) }
             })
