@@ -97,7 +97,7 @@ impl Store {
 pub(crate) enum WriteRoute {
     /// This node forwards the write, and retries it with a stamp of its own.
     Relayed,
-    /// This node must lead. The client follows redirects, and retries with this stamp.
+    /// This node must lead when the write begins. The client follows redirects, and retries with this stamp.
     Direct(Option<Stamp>),
     /// For a gRPC call without a session. If this node does not lead, it relays the write until the caller's
     /// deadline.
@@ -340,7 +340,7 @@ impl Handle {
             WriteRoute::Plain(deadline) if !must_write_here => {
                 objects::write_for_plain_client(node, proposal, blob, deadline).await
             }
-            _ => objects::write_here(node, proposal, blob).await,
+            _ => objects::write_for_direct_client(node, proposal, blob).await,
         };
         self.expire_barrier();
 

@@ -1,8 +1,7 @@
 //! The upload of a large value: from the client to this node's disk and to every peer's at the same time.
 //!
-//! A gRPC client that retries by itself uploads only to the leader: other nodes refuse it. An upload over
-//! HTTP, FTP or plain gRPC runs on any node, because its client cannot send the bytes twice. The node then
-//! keeps the blob and has it confirmed again when the leader changes ([`confirm`]).
+//! An upload goes on whichever node leads. This node keeps the blob, and has it confirmed again when the leader
+//! changes ([`confirm`]).
 //!
 //! The *manifest* is the log entry that assigns the blob to a key. A *`collect` entry* lets nodes delete
 //! unreferenced blobs, so it invalidates the confirmations that were given before it.
@@ -65,9 +64,6 @@ pub struct Upload {
     hasher: Option<blake3::Hasher>,
     size: u64,
     opened_at: Instant,
-    /// Whether the upload ends when this node no longer leads, because the client can repeat it at the next
-    /// leader.
-    requires_leadership: bool,
 }
 
 /// Why an upload failed; the key is unchanged.
@@ -83,18 +79,20 @@ pub enum UploadError {
     QuorumNeedsUnfitDisk,
     #[error("no quorum of nodes has stored the value, and none of it has moved for {} s", QUORUM_TIMEOUT.as_secs())]
     NoQuorum,
-    #[error("this node no longer leads")]
-    Deposed,
+    #[error("the leader has changed")]
+    LeaderChanged,
 }
 
 impl Upload {
     /// Starts the transfer to this disk and to each peer. A peer that has been silent for an election timeout
     /// is left out, so that no chunk waits for it. It is sent the file afterwards, or fetches it.
+    ///
+    /// Unless the upload `computes_hash`, its client has to send the hash at the end.
     pub fn open(
         node: Arc<Node>,
         cluster_id: [u8; 16],
         status: &EngineStatus,
-        requires_leadership: bool,
+        computes_hash: bool,
         progress: BlobProgress,
     ) -> Upload {
         let mut streams = Vec::new();
@@ -107,7 +105,7 @@ impl Upload {
         }
 
         let local = BlobWriter::open(&node.blobs, &node.fatal);
-        let hasher = (!requires_leadership).then(blake3::Hasher::new);
+        let hasher = computes_hash.then(blake3::Hasher::new);
         Upload {
             node,
             cluster_id,
@@ -118,7 +116,6 @@ impl Upload {
             hasher,
             size: 0,
             opened_at: Instant::now(),
-            requires_leadership,
         }
     }
 
@@ -131,10 +128,9 @@ impl Upload {
         self.size
     }
 
-    /// Returns the hash of the bytes written so far. Panics if the upload requires leadership, because its
-    /// client supplies the hash.
+    /// Returns the hash of the bytes written so far. Panics unless the upload computes it.
     pub fn hash(&self) -> BlobHash {
-        let hasher = self.hasher.as_ref().expect("only uploads over HTTP ask for it");
+        let hasher = self.hasher.as_ref().expect("the other uploads get the hash from their client");
         BlobHash(hasher.finalize().into())
     }
 
@@ -149,22 +145,11 @@ impl Upload {
             return Err(UploadError::QuorumNeedsUnfitDisk);
         }
 
-        // Fail now and not after the last byte, so that the client can start again at the new leader.
-        let has_another_leader =
-            |member: &Member| member.engine.status().leader.is_some_and(|leader| leader != self.node.id);
-        if self.requires_leadership && self.node.member().is_some_and(has_another_leader) {
-            return Err(UploadError::Deposed);
-        }
-
         if let Some(hasher) = &mut self.hasher {
             hasher.update(&chunk);
         }
         self.size += chunk.len() as u64;
-        tokio::select! {
-            biased;
-            written = self.local.write(chunk.clone()) => written?,
-            () = until_deposed(&self.node), if self.requires_leadership => return Err(UploadError::Deposed),
-        }
+        self.local.write(chunk.clone()).await?;
 
         let node = &self.node;
         let straggler_timeout =
@@ -194,12 +179,8 @@ impl Upload {
         let status = engine.status();
         let term = status.term;
         // A new leader that does not know the last `collect` entry yet cannot ask which nodes have the blob.
-        let collect = match status.collect {
-            Some(collect) => collect,
-            None if self.requires_leadership => return Err(UploadError::Deposed),
-            // The file must be kept, so it is finished in any case. The acknowledgements will not count.
-            None => 0,
-        };
+        // The file must be kept, so it is finished in any case. The acknowledgements will not count.
+        let collect = status.collect.unwrap_or(0);
         let request = AckRequest { term, collect, hash, size: self.size };
         node.disk.allowance.record_arrival(hash.0, self.opened_at, Instant::now());
 
@@ -224,16 +205,16 @@ impl Upload {
                 } else {
                     // A new `collect` entry has invalidated the acknowledgements. That happens every few seconds
                     // while buckets evict values from full disks. The bytes need not be resent.
-                    confirm(&node, hash, request.size, &progress).await.map_err(|error| {
-                        if self.requires_leadership { error } else { UploadError::Deposed }
-                    })?
+                    confirm(&node, hash, request.size, &progress)
+                        .await
+                        .map_err(|_| UploadError::LeaderChanged)?
                 };
                 return Ok((request.size, acks));
             }
 
-            // A new term invalidates the acknowledgements, and the upload must be retried at the new leader.
-            if engine.status().term != term && (is_stored_locally || self.requires_leadership) {
-                return Err(UploadError::Deposed);
+            // A new term invalidates the acknowledgements, so the write has to ask for them again.
+            if engine.status().term != term && is_stored_locally {
+                return Err(UploadError::LeaderChanged);
             }
 
             tokio::select! {
@@ -261,7 +242,6 @@ impl Upload {
                     PeerAnswer::Failed(peer) => drop(unasked.insert(peer)),
                     PeerAnswer::Stalled => return Err(UploadError::NoQuorum),
                 },
-                () = until_deposed(&node), if self.requires_leadership => return Err(UploadError::Deposed),
             }
         }
     }
@@ -274,13 +254,6 @@ fn quorum_needs_unfit_disk(node: &Node) -> bool {
     is_blocked && node.member().is_some_and(|member| member.engine.status().refusing)
 }
 
-/// Returns once another node leads. A disk that hangs would keep an upload waiting long after that.
-async fn until_deposed(node: &Node) {
-    let mut status = node.member().expect("an upload runs on a member").engine.watch();
-    // An engine that has stopped does not lead either.
-    let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
-}
-
 /// Gets a quorum to confirm a blob that is durable here, sending it to the peers that lack it.
 pub async fn confirm(
     node: &Arc<Node>,
@@ -288,10 +261,10 @@ pub async fn confirm(
     size: u64,
     progress: &BlobProgress,
 ) -> Result<BlobAcks, UploadError> {
-    let Some(Member { cluster_id, engine }) = node.member() else { return Err(UploadError::Deposed) };
+    let Some(Member { cluster_id, engine }) = node.member() else { return Err(UploadError::LeaderChanged) };
     let status = engine.status();
     let term = status.term;
-    let collect = status.collect.ok_or(UploadError::Deposed)?;
+    let collect = status.collect.ok_or(UploadError::LeaderChanged)?;
     let request = AckRequest { term, collect, hash, size };
 
     let mut confirmations = Confirmations::new(node, *cluster_id, request, progress);
@@ -317,7 +290,7 @@ pub fn upload_failed(node: &Node, error: UploadError) -> Error {
     match &error {
         UploadError::HashMismatch { .. } => rejected(Reason::HashMismatch, error.to_string()),
         UploadError::NoQuorum => not_executed(Reason::TimedOut, error.to_string()),
-        UploadError::Deposed => {
+        UploadError::LeaderChanged => {
             not_leader(node, node.member().and_then(|member| member.engine.status().leader))
         }
         UploadError::NoSpace | UploadError::QuorumNeedsUnfitDisk => {

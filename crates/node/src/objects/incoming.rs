@@ -19,7 +19,10 @@ use replica::{
 use storage::{BlobHash, BlobHold};
 use tokio::time::{Instant, timeout};
 
-use super::threshold::BLOB_THRESHOLD_BYTES;
+use super::{
+    deposed::{self, DirectUpload},
+    threshold::BLOB_THRESHOLD_BYTES,
+};
 use crate::{
     Error, Node,
     blobs::{BlobProgress, Upload, UploadError, is_here, upload_failed},
@@ -61,7 +64,7 @@ enum Sender {
     /// A gRPC client without a session, at any node.
     Plain { deadline: Option<Instant> },
     /// A gRPC client that finds the leader, and retries by itself.
-    Direct,
+    Direct { began_at: Instant, is_login_confirmed: bool },
 }
 
 /// A value that has arrived, and that no key refers to yet.
@@ -95,6 +98,8 @@ pub struct ConfirmedBlob {
     /// upload, the leader changed during it, or an earlier attempt has used them.
     pub acks: Option<BlobAcks>,
     pub progress: BlobProgress,
+    /// When a direct client began to upload the blob; `None` if it came in another way.
+    pub(super) upload_began_at: Option<Instant>,
     _hold: BlobHold,
 }
 
@@ -108,6 +113,7 @@ impl ConfirmedBlob {
             size,
             acks: None,
             progress: BlobProgress::default(),
+            upload_began_at: None,
             _hold: node.blobs.files.hold(&hash),
         })
     }
@@ -122,6 +128,7 @@ impl ConfirmedBlob {
             size: blob.size,
             acks: None,
             progress: BlobProgress::default(),
+            upload_began_at: None,
             _hold,
         })
     }
@@ -146,7 +153,7 @@ impl IncomingValue {
     }
 
     /// Begins the upload of a direct client, which retries by itself. The upload does not wait for a permit
-    /// or for disk space, and fails when this node stops leading.
+    /// or for disk space. If another node becomes the leader, it goes on unless it stands still here.
     pub fn at_leader(
         node: &Arc<Node>,
         from: Option<IpAddr>,
@@ -159,7 +166,7 @@ impl IncomingValue {
 
         Ok(IncomingValue {
             md5: None,
-            sender: Sender::Direct,
+            sender: Sender::Direct { began_at: Instant::now(), is_login_confirmed: false },
             permit: Some(permit),
             ..IncomingValue::new(node, from, limit)
         })
@@ -194,8 +201,8 @@ impl IncomingValue {
         self.received_bytes
     }
 
-    fn is_at_leader(&self) -> bool {
-        self.sender == Sender::Direct
+    fn is_direct(&self) -> bool {
+        matches!(self.sender, Sender::Direct { .. })
     }
 
     /// Begins one part of a multipart upload. A part becomes a blob, however small it is.
@@ -204,7 +211,22 @@ impl IncomingValue {
     }
 
     /// Appends bytes of any length to the value. Waits while the disks cannot keep up.
-    pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
+    pub async fn write(&mut self, bytes: Bytes) -> Result<(), Error> {
+        let upload = self.direct_upload();
+        let step = Box::pin(async {
+            self.confirm_login_if_deposed().await?;
+            self.append(bytes).await
+        });
+        deposed::unless_redirected(upload, step).await
+    }
+
+    /// Returns what is needed to redirect a direct client during a step; `None` for other clients.
+    fn direct_upload(&self) -> Option<DirectUpload> {
+        let Sender::Direct { began_at, .. } = self.sender else { return None };
+        Some(DirectUpload { node: self.node.clone(), began_at, progress: self.progress.clone() })
+    }
+
+    async fn append(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
         self.limit.check(self.received_bytes)?;
         self.limit.check_allowance(&self.node, self.received_bytes)?;
@@ -214,7 +236,7 @@ impl IncomingValue {
 
         while !bytes.is_empty() {
             // gRPC's chunks have a good size already, so they are not copied.
-            if self.is_at_leader() && self.blob_upload.is_some() {
+            if self.is_direct() && self.blob_upload.is_some() {
                 return self.write_chunk(bytes).await;
             }
 
@@ -227,7 +249,7 @@ impl IncomingValue {
 
             // A value of exactly the threshold stays inline: only a further byte makes it a blob.
             if self.buffer.len() == capacity && (self.blob_upload.is_some() || !bytes.is_empty()) {
-                if self.blob_upload.is_none() && !self.is_at_leader() {
+                if self.blob_upload.is_none() && !self.is_direct() {
                     // The first chunk is filled like the others, because each one wakes all nodes.
                     self.open().await?;
                 } else {
@@ -253,7 +275,7 @@ impl IncomingValue {
                 self.node.clone(),
                 member.cluster_id,
                 &status,
-                self.is_at_leader(),
+                !self.is_direct(),
                 self.progress.clone(),
             ));
         }
@@ -264,7 +286,7 @@ impl IncomingValue {
     /// already evicted pictures for the value.
     async fn confirm_login(&mut self) -> Result<(), Error> {
         match self.sender {
-            Sender::Direct => Ok(()),
+            Sender::Direct { .. } => Ok(()),
             Sender::Relayed => confirm_login(&self.node).await,
             Sender::Plain { .. } if current_login::get().is_none() => Ok(()),
             Sender::Plain { deadline } => {
@@ -277,6 +299,18 @@ impl IncomingValue {
                 Ok(())
             }
         }
+    }
+
+    /// Confirms a direct client's login once this node follows another one. While it took itself for the leader,
+    /// it may have missed a revocation.
+    async fn confirm_login_if_deposed(&mut self) -> Result<(), Error> {
+        if let Sender::Direct { is_login_confirmed: is_confirmed @ false, .. } = &mut self.sender
+            && deposed::redirect(&self.node).is_some()
+        {
+            confirm_login_until(&self.node, None).await?;
+            *is_confirmed = true;
+        }
+        Ok(())
     }
 
     async fn flush_buffer(&mut self) -> Result<(), Error> {
@@ -304,15 +338,19 @@ impl IncomingValue {
 
     /// Like `finish`, but fails unless the bytes have the BLAKE3 hash `expected_hash`, if one is given. A
     /// direct client must give one.
-    pub async fn finish_with(mut self, expected_hash: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
+    pub async fn finish_with(self, expected_hash: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
+        deposed::unless_redirected(self.direct_upload(), Box::pin(self.store(expected_hash))).await
+    }
+
+    async fn store(mut self, expected_hash: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
         // Send the last chunk. An empty part has none, but its transfer must still be opened.
         let is_large = self.blob_upload.is_some() || self.is_always_blob;
         if is_large && !self.buffer.is_empty() || self.is_always_blob && self.blob_upload.is_none() {
             self.flush_buffer().await?;
         }
 
-        let is_at_leader = self.is_at_leader();
-        let _permit = if is_at_leader { self.permit.take() } else { None };
+        let _permit = if self.is_direct() { self.permit.take() } else { None };
+        let upload_began_at = self.direct_upload().map(|upload| upload.began_at);
         let md5 = self.md5.map(|md5| md5.finalize().into());
 
         let Some(upload) = self.blob_upload else {
@@ -330,11 +368,11 @@ impl IncomingValue {
         let acks = match upload.finish(hash).await {
             Ok((_, acks)) => Some(acks),
             // The blob is durable here, and the write offers it to the other nodes again.
-            Err(UploadError::Deposed) if !is_at_leader => None,
+            Err(UploadError::LeaderChanged) => None,
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
 
-        let blob = ConfirmedBlob { hash, size, acks, progress: self.progress, _hold: hold };
+        let blob = ConfirmedBlob { hash, size, acks, progress: self.progress, upload_began_at, _hold: hold };
         Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }
 }

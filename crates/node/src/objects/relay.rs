@@ -1,10 +1,11 @@
-//! Writes at the leader for a client that cannot retry its request.
+//! Writes at the leader for a client that cannot retry its request, or only at great cost.
 //!
 //! Invariants:
 //! - a write is retried until its outcome is known or its deadline has passed, whichever node leads
 //!   meanwhile, and is executed at most once: all attempts have the same *stamp* (session and serial number);
 //! - once the outcome of an attempt is unknown, only a definite outcome resolves that; a later refusal does
 //!   not;
+//! - a session of the client is never reopened, because only the client knows of all its attempts;
 //! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
 //! - a blob is confirmed again when the leader has changed or a collection ran in between. Until the write
 //!   has ended, this node keeps its copy.
@@ -15,7 +16,7 @@ use proto::v1::{self as wire, Reason};
 use replica::{BlobAcks, Command, Operation, Proposer, state::Outcome};
 use tokio::time::{Instant, sleep};
 
-use super::{forward::forward, incoming::ConfirmedBlob, proposal::Proposal};
+use super::{deposed, forward::forward, incoming::ConfirmedBlob, proposal::Proposal};
 use crate::{
     Error, Node,
     blobs::{confirm, sleep_until_postponed, upload_failed},
@@ -30,6 +31,15 @@ const RECONFIRMATIONS_MAX: usize = 2;
 const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.
 const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a write is retried.
+#[derive(Clone, Copy)]
+enum RelayLimit {
+    /// Until the client's own deadline.
+    Deadline(Instant),
+    /// For this long, not counting the time in which the blob is on its way to the peers.
+    Stall(Duration),
+}
 
 /// Writes an operation at whichever node leads, retrying for up to `RETRY_TIMEOUT`. `blob` is the blob that
 /// the operation refers to, if any.
@@ -48,7 +58,7 @@ pub async fn write_proposal(
     blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
     // The future is large, and would otherwise be part of every request's.
-    Box::pin(relay(node, proposal, blob, None)).await
+    Box::pin(relay(node, proposal, blob, RelayLimit::Stall(RETRY_TIMEOUT))).await
 }
 
 /// Writes for a gRPC client that has no session: directly if this node leads, or else relayed and retried
@@ -73,7 +83,8 @@ pub async fn write_for_plain_client(
     }
 
     let _permit = try_permit(&node.relay.calls, "relayed writes")?;
-    Box::pin(relay(node, proposal, blob, deadline)).await
+    let limit = deadline.map_or(RelayLimit::Stall(RETRY_TIMEOUT), RelayLimit::Deadline);
+    Box::pin(relay(node, proposal, blob, limit)).await
 }
 
 /// Returns whether the write was refused for a reason that a change of leader can cause.
@@ -85,25 +96,29 @@ fn may_be_election(error: &Error) -> bool {
         )
 }
 
-/// Repeats a write in one of this node's sessions, until it has an outcome, a retry is pointless, or the
-/// deadline is near. If any attempt may have been executed, the error says that the outcome is unknown.
+/// Repeats a write until it has an outcome, a retry is pointless, or the deadline is near. If any attempt may have
+/// been executed, the error says that the outcome is unknown.
+///
+/// A write that comes without its client's stamp gets one from this node's sessions.
 async fn relay(
     node: &Arc<Node>,
     mut proposal: Proposal,
     mut blob: Option<&mut ConfirmedBlob>,
-    deadline: Option<Instant>,
+    limit: RelayLimit,
 ) -> Result<Outcome, Error> {
-    // The client's own deadline is a hard one. Ours does not pass while the blob is on its way to the peers.
     let started_at = Instant::now();
     let progress = blob.as_ref().map(|blob| blob.progress.clone());
-    let deadline = || match (deadline, &progress) {
-        (Some(deadline), _) => deadline,
-        (None, Some(progress)) => progress.stalls_at(started_at, RETRY_TIMEOUT),
-        (None, None) => started_at + RETRY_TIMEOUT,
+    let deadline = || match (limit, &progress) {
+        (RelayLimit::Deadline(deadline), _) => deadline,
+        (RelayLimit::Stall(time), Some(progress)) => progress.stalls_at(started_at, time),
+        (RelayLimit::Stall(time), None) => started_at + time,
     };
 
-    let mut session = node.relay.session(member(node)?.engine.status().applied)?;
-    proposal.command.session = Some(session.stamp);
+    let mut own_session = None;
+    if proposal.command.session.is_none() {
+        let session = own_session.insert(node.relay.session(member(node)?.engine.status().applied)?);
+        proposal.command.session = Some(session.stamp);
+    }
 
     let mut unknown_outcome = None;
     let mut refused_since = None;
@@ -120,15 +135,15 @@ async fn relay(
         match (error.outcome(), error.reason()) {
             // The write may have been executed. A retry with the same stamp finds out.
             (wire::Outcome::Unknown, _) => unknown_outcome = Some(error.clone()),
-            // No attempt was executed, so it is safe to start over in a new session.
-            (wire::Outcome::NotExecuted, Reason::SessionExpired) if unknown_outcome.is_none() => {
-                session.reopen(error.detail().session_index)?;
-                proposal.command.session = Some(session.stamp);
-            }
-            // A new session would not show what became of the earlier attempt.
-            (wire::Outcome::NotExecuted, Reason::SessionExpired) => {
-                return Err(unknown_outcome.unwrap_or(error));
-            }
+            (wire::Outcome::NotExecuted, Reason::SessionExpired) => match &mut own_session {
+                // No attempt was executed, so it is safe to start over in a new session.
+                Some(session) if unknown_outcome.is_none() => {
+                    session.reopen(error.detail().session_index)?;
+                    proposal.command.session = Some(session.stamp);
+                }
+                // A new session would not show what became of an earlier attempt, here or at another node.
+                _ => return Err(unknown_outcome.unwrap_or(error)),
+            },
             // Other refusals are retried, unless the disks stay full.
             (wire::Outcome::NotExecuted, _) if is_full && unknown_outcome.is_none() => return Err(error),
             (wire::Outcome::NotExecuted, _) => {}
@@ -151,7 +166,47 @@ fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant
     refused_since.is_some_and(|since| now - since >= NO_SPACE_TIMEOUT)
 }
 
-/// Writes on this node, and fails unless it leads. For a client that follows redirects and retries by itself.
+/// Writes for a client that follows redirects and retries by itself. If the leader has changed while that client
+/// uploaded the blob, the write is relayed with its stamp, which saves it from sending the bytes again.
+pub async fn write_for_direct_client(
+    node: &Arc<Node>,
+    proposal: Proposal,
+    blob: Option<&mut ConfirmedBlob>,
+) -> Result<Outcome, Error> {
+    let upload_began_at = blob.as_ref().and_then(|blob| blob.upload_began_at);
+    match upload_began_at.filter(|_| proposal.command.session.is_some() && deposed::may_relay(node)) {
+        Some(began_at) => Box::pin(write_here_or_relay(node, proposal, blob, began_at)).await,
+        None => write_here(node, proposal, blob).await,
+    }
+}
+
+/// Writes the blob that a direct client has been uploading since `began_at`.
+async fn write_here_or_relay(
+    node: &Arc<Node>,
+    proposal: Proposal,
+    mut blob: Option<&mut ConfirmedBlob>,
+    began_at: Instant,
+) -> Result<Outcome, Error> {
+    // The leader's own refusals go to the client at once, as those of its other writes do.
+    let mut unknown_outcome = None;
+    let status = member(node)?.engine.status();
+    if status.leader == Some(node.id) && blob.as_ref().is_some_and(|blob| blob.acks.is_some()) {
+        let has_term_changed =
+            || node.member().is_some_and(|member| member.engine.status().term != status.term);
+        match write_here(node, proposal.clone(), blob.as_deref_mut()).await {
+            Err(error) if may_be_election(&error) => {}
+            Err(error) if error.outcome() == wire::Outcome::Unknown && has_term_changed() => {
+                unknown_outcome = Some(error);
+            }
+            outcome => return outcome,
+        }
+    }
+
+    let limit = RelayLimit::Stall(deposed::patience(began_at));
+    Box::pin(relay(node, proposal, blob, limit)).await.map_err(|error| unknown_outcome.unwrap_or(error))
+}
+
+/// Writes on this node, and fails unless it leads.
 ///
 /// Only the write of a blob is repeated here. A `collect` entry can invalidate its confirmations at any moment,
 /// and a client that reads from a pipe cannot send the bytes again.

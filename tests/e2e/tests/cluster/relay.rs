@@ -1,5 +1,6 @@
 //! A follower relays plain gRPC writes, which are those without a session, to the leader.
 
+mod deposed_uploads;
 mod elections;
 mod expiry;
 mod revoked_keys;

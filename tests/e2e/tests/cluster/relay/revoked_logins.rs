@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use trust::KeyPair;
 
+use super::deposed_uploads::RunningUpload;
 use super::{await_level, make_leader, transact, upload};
 
 const LAGGING: usize = 2;
@@ -292,4 +293,24 @@ async fn large_uploads_wait_for_a_lagging_follower_without_their_permits() {
 
     log.end();
     waiting.assert_all(Result::is_ok).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn deposed_node_checks_the_login_before_it_goes_on_with_an_upload() {
+    let (cluster, state) = cluster_with_hung("deposed-login", "state.").await;
+    let nodes = [0, 1, 2].map(|index| cluster.kv(index));
+    let laptop = connect_to_lagging(&cluster, &log_in(&cluster, "laptop"));
+    log_in(&cluster, "earlier");
+    make_leader(&nodes, LAGGING).await;
+    let upload = RunningUpload::begin(&laptop, 1).await;
+
+    // Apply hangs at the first revocation, so the board misses the second.
+    make_leader(&nodes, 0).await;
+    state.begin();
+    cli_at_first_node(&cluster, &["login", "revoke", "earlier"]);
+    cli_at_first_node(&cluster, &["login", "revoke", "laptop"]);
+
+    assert_eq!(upload.finish().await.unwrap_err().outcome, Outcome::NotExecuted);
+    assert!(cluster.nodes.iter().all(|node| node.blobs().is_empty()), "the upload has taken space");
 }

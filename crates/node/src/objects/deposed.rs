@@ -1,0 +1,99 @@
+//! Decides whether a node finishes the upload of a direct client after another node has become the leader.
+//!
+//! It does, because a long upload may never fit between two elections. But the client can repeat its upload at the
+//! new leader, so it is redirected if this disk is full, or if the upload has stood still for its *patience*: the
+//! time that it had taken before, within bounds. So a picture soon leaves a card that hangs, and a video outlasts
+//! a card's pause.
+
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use proto::v1::Reason;
+use replica::levels;
+use tokio::time::Instant;
+
+use crate::{
+    Error, Node,
+    blobs::{BlobProgress, sleep_until_postponed},
+    requests::{member, not_leader},
+};
+
+const PATIENCE_MIN: Duration = Duration::from_secs(1);
+/// Half of the time after which a client gives up, and more than an upload waits for a stalled peer.
+const PATIENCE_MAX: Duration = Duration::from_secs(15);
+
+/// The upload of a client that follows redirects.
+pub struct DirectUpload {
+    pub node: Arc<Node>,
+    pub began_at: Instant,
+    pub progress: BlobProgress,
+}
+
+/// Returns how long an upload that began at `began_at` may stand still from now on.
+pub fn patience(began_at: Instant) -> Duration {
+    began_at.elapsed().clamp(PATIENCE_MIN, PATIENCE_MAX)
+}
+
+/// Returns the redirect to the leader, if that is another node.
+pub fn redirect(node: &Node) -> Option<Error> {
+    let leader = node.member()?.engine.status().leader?;
+    (leader != node.id).then(|| not_leader(node, Some(leader)))
+}
+
+/// Whether every leader accepts a relayed write. The first release does not.
+pub fn may_relay(node: &Node) -> bool {
+    node.features().level() >= levels::OBJECTS
+}
+
+/// Runs one step of an upload. If that is a `direct` one, fails once another node leads and this one cannot go on.
+///
+/// The step is boxed because it is large, and would overflow the stack of an unoptimized build.
+pub async fn unless_redirected<T>(
+    direct: Option<DirectUpload>,
+    step: Pin<Box<impl Future<Output = Result<T, Error>>>>,
+) -> Result<T, Error> {
+    let Some(DirectUpload { node, began_at, progress }) = direct else { return step.await };
+    let node = &*node;
+    if !may_relay(node)
+        && let Some(redirect) = redirect(node)
+    {
+        return Err(redirect);
+    }
+
+    let mut status = member(node)?.engine.watch();
+    let step_began_at = Instant::now();
+    let patience = patience(began_at);
+    let until_stuck = async {
+        // An engine that has stopped does not lead either.
+        while status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await.is_ok() {
+            sleep_until_postponed(|| progress.stalls_at(step_began_at, patience)).await;
+            if let Some(redirect) = redirect(node) {
+                return redirect;
+            }
+        }
+        not_leader(node, None)
+    };
+
+    tokio::select! {
+        biased;
+        result = step => match result {
+            Err(error) if error.reason() == Reason::NoRoom => Err(redirect(node).unwrap_or(error)),
+            result => result,
+        },
+        redirect = until_stuck => Err(redirect),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn patience_grows_with_the_upload_within_its_bounds() {
+        let began_at = Instant::now();
+        assert_eq!(patience(began_at), PATIENCE_MIN);
+        tokio::time::advance(3 * PATIENCE_MIN).await;
+        assert_eq!(patience(began_at), 3 * PATIENCE_MIN);
+        tokio::time::advance(PATIENCE_MAX).await;
+        assert_eq!(patience(began_at), PATIENCE_MAX);
+    }
+}
