@@ -101,7 +101,11 @@ impl Client {
         for node in connections {
             pool.adopt(&node);
         }
-        Ok(Client { pool: start_refresh(pool, may_search), options, is_transfer: false })
+        Ok(Client::with_pool(start_refresh(pool, may_search), options))
+    }
+
+    pub(crate) fn with_pool(pool: Arc<Pool>, options: Options) -> Client {
+        Client { pool, options, is_transfer: false }
     }
 
     /// Returns a handle for a transfer of many values. Its time limit is [`Options::stall`], so that an election
@@ -109,6 +113,13 @@ impl Client {
     pub fn for_transfer(mut self) -> Client {
         self.options.timeout = self.options.stall;
         Client { is_transfer: true, ..self }
+    }
+
+    /// Makes the transfers of all clones wait up to five minutes if no board can be reached any more. `notify` gets
+    /// a message for the user each time that they begin to wait.
+    #[doc(hidden)]
+    pub fn wait_out_dropouts(&self, notify: impl Fn(&str) + Send + Sync + 'static) {
+        self.pool.dropouts.wait_out(Box::new(notify));
     }
 
     /// Asks the given addresses to identify themselves, so that [`Client::ambiguity`] has an answer. Ends

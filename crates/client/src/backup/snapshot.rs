@@ -11,7 +11,7 @@ use crate::client::{Client, Targets, check_key};
 use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::connection::attempt::Attempt;
 use crate::connection::dialing::DIAL_PATIENCE;
-use crate::connection::liveness::Patience;
+use crate::connection::liveness::{Patience, SILENCE_MAX};
 use crate::connection::node::{Node, WINDOW_BYTES};
 use crate::connection::time_limit::TimeLimit;
 use crate::error::{Error, Kind};
@@ -261,11 +261,13 @@ impl Snapshot {
             after: after.clone(),
         };
 
-        let mut backup = self.node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-        let mut limit = self.client.stall_limit();
-        let mut attempt = self.client.snapshot_attempt(&self.node, &mut limit);
-        match attempt.call(Effect::None, backup.read_keys(request)).await {
-            Ok(page) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
+        let call = |node: &Node| {
+            let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
+            let request = request.clone();
+            async move { backup.read_keys(request).await }
+        };
+        match self.call(&mut self.client.stall_limit(), call).await {
+            Ok((_, page)) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
             Ok(_) => Err(self.classify(Fault::not_understood("keys out of order"))),
             Err(fault) => Err(self.classify(fault)),
         }
@@ -328,9 +330,13 @@ impl Snapshot {
             local_only: self.head.stale.is_some(),
         };
         let mut limit = self.client.stall_limit();
-        let mut attempt = self.client.snapshot_attempt(&self.node, &mut limit);
-        let answer = attempt.call(Effect::None, self.node.backup().read_value(request)).await;
-        let mut stream = answer.map_err(AttemptError::Fault)?;
+        let call = |node: &Node| {
+            let mut backup = node.backup();
+            let request = request.clone();
+            async move { backup.read_value(request).await }
+        };
+        let (node, mut stream) = self.call(&mut limit, call).await.map_err(AttemptError::Fault)?;
+        let mut attempt = self.client.snapshot_attempt(&node, &mut limit);
 
         while state.offset < record.size {
             let part = attempt.next_message(&mut stream).await.map_err(AttemptError::Fault)?;
@@ -350,11 +356,42 @@ impl Snapshot {
         Ok(())
     }
 
+    /// Makes a call at the snapshot's node, and returns the answer with the connection that it took.
+    ///
+    /// After an hour, a connection takes no new calls. It still keeps the snapshot alive, so they go over a new one.
+    async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
+        &self,
+        limit: &mut TimeLimit,
+        call: impl Fn(&Node) -> F,
+    ) -> Result<(Arc<Node>, T), Fault> {
+        let node = self.connection();
+        let fault = match self.client.snapshot_attempt(&node, limit).call(Effect::None, call(&node)).await {
+            Ok(answer) => return Ok((node, answer)),
+            Err(fault) if fault.broken && !fault.is_client_timeout() && self.head.stale.is_none() => fault,
+            Err(fault) => return Err(fault),
+        };
+
+        self.client.pool.disconnect(&node);
+        let dial = self.client.pool.dial(&node.peer, node.lane);
+        let node = match dial.result_unless_overdue(SILENCE_MAX).await {
+            Some(Ok(node)) if node.identity.node_id == self.node_id() => node,
+            _ => return Err(fault),
+        };
+        let answer = self.client.snapshot_attempt(&node, limit).call(Effect::None, call(&node)).await?;
+        Ok((node, answer))
+    }
+
+    /// Returns the newest connection to the snapshot's node.
+    fn connection(&self) -> Arc<Node> {
+        let newest = self.client.pool.connection(&self.node.peer, self.node.lane);
+        newest.filter(|node| node.identity.node_id == self.node_id()).unwrap_or_else(|| self.node.clone())
+    }
+
     /// Converts a fault to an error that says whether a newer snapshot can help. Also drops the connection if
     /// it is broken.
     fn classify(&self, fault: Fault) -> SnapshotError {
         if fault.broken {
-            self.client.pool.disconnect(&self.node);
+            self.client.pool.disconnect(&self.connection());
         }
 
         let error = explain::refusal(&self.node.peer, &fault);

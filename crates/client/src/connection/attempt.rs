@@ -1,7 +1,7 @@
 //! One attempt of a request at one node. Every wait for a node goes through here.
 //!
-//! An attempt ends when its time limit is over, when `liveness` says so, or when it would be in vain because
-//! another node has been elected.
+//! An attempt ends when its time limit is over, when `liveness` says so, or when another node has been elected and
+//! can take over. A node finishes an upload even then, so that is moved only if it stands still.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tonic::{Response, Status, Streaming};
 
 use crate::connection::calls::CallError;
 use crate::connection::inquiry;
-use crate::connection::liveness::{Patience, Verdict, Wait};
+use crate::connection::liveness::{Liveness, Patience, Verdict, Wait};
 use crate::connection::node::{IDLE_CHECK_PERIOD, InFlight, Node};
 use crate::connection::pool::Pool;
 use crate::connection::time_limit::TimeLimit;
@@ -24,6 +24,9 @@ use crate::fault::{Effect, Fault};
 pub const BRIEF: Patience = Patience::Brief(Duration::from_secs(3));
 /// How often a waiting attempt looks at its connection.
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
+/// How long an upload to a node that answers must stand still before it moves to a new leader: longer than it takes
+/// to learn of its progress.
+const STANDSTILL_MIN: Duration = Duration::from_secs(3);
 /// The bytes that any request has on their way, for its headers and a short answer.
 const OVERHEAD_BYTES: usize = 1_024;
 
@@ -53,6 +56,10 @@ impl<'a> Attempt<'a> {
         limit.begin_attempt(Instant::now());
         let term = pool.routes(|routes| routes.term());
         Attempt { pool, node, limit, patience, _in_flight, term, follows_leader: false }
+    }
+
+    pub fn pool(&self) -> &'a Arc<Pool> {
+        self.pool
     }
 
     pub fn node(&self) -> &'a Arc<Node> {
@@ -120,6 +127,8 @@ impl<'a> Attempt<'a> {
             now = Instant::now();
 
             self.limit.excuse(now, wait.record(now, &connection, self.node.in_flight_bytes()));
+            self.pool.dropouts.record_contact(connection.heard_at);
+            self.pool.excuse_dropout(now, self.limit);
             match wait.verdict(now, &connection, self.limit.deadline()) {
                 Verdict::Stay => {}
                 Verdict::Inquire => inquiry::start(self.pool, self.node),
@@ -131,10 +140,8 @@ impl<'a> Attempt<'a> {
                 }
             }
 
-            // Any node can serve a read, so that leaves only if its node is silent too.
-            let is_cheap_to_repeat = matches!(self.patience, Patience::Brief(_));
             let node_id = self.node.identity.node_id;
-            if (self.follows_leader || is_cheap_to_repeat && connection.inquiry.is_some())
+            if self.would_move_to_new_leader(now, &connection)
                 && let Some(leader) =
                     self.pool.routes(|routes| routes.successor_of(node_id, self.term).cloned())
             {
@@ -142,6 +149,24 @@ impl<'a> Attempt<'a> {
                 return Fault { leader: Some(leader.to_string()), ..fault };
             }
         }
+    }
+
+    fn would_move_to_new_leader(&self, now: Instant, connection: &Liveness) -> bool {
+        // Any node can serve a read, so that leaves only if its node is silent too.
+        if let Patience::Brief(_) = self.patience {
+            return self.follows_leader || connection.inquiry.is_some();
+        }
+
+        let is_upload = !self.limit.is_hard();
+        self.follows_leader
+            && match connection.inquiry {
+                _ if !is_upload => true,
+                None => self.limit.stands_still(now, STANDSTILL_MIN),
+                // While no new connection answers either, the network is down.
+                Some(inquiry) => {
+                    inquiry.answered_at.is_some() && self.limit.stands_still(now, Duration::ZERO)
+                }
+            }
     }
 }
 

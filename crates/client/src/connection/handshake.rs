@@ -1,10 +1,13 @@
 //! Opens a connection, and makes the node there identify itself. Nothing here has a time limit.
 
+use std::error::Error;
+use std::io;
+use std::iter::successors;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use dial::{Cause, Channel, Meter};
+use dial::{Cause, Channel};
 use discovery::Peer;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::{Reason, StatusRequest};
@@ -13,7 +16,9 @@ use tonic::Status;
 use tonic::transport::Endpoint;
 
 use crate::connection::dialing::{DialStage, StageReporter};
+use crate::connection::dropouts::Dropouts;
 use crate::connection::liveness::PING_INTERVAL;
+use crate::connection::network::{ConnectRequest, Network, SocketMeter};
 use crate::connection::node::{Node, WINDOW_BYTES};
 use crate::fault::{Effect, Fault, NodeError, REVOKED};
 use crate::login::file::Login;
@@ -23,14 +28,16 @@ const PING_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Opens a connection and asks the node there for its status.
 pub async fn connect_and_identify(
+    network: &dyn Network,
+    dropouts: &Arc<Dropouts>,
     peer: &Peer,
     lane: usize,
     login: Option<&Login>,
     reporter: StageReporter,
 ) -> Result<Node, NodeError> {
     let is_identified = Arc::new(AtomicBool::new(false));
-    let meter = Meter::default();
-    let channel = connect(peer, login, is_identified.clone(), meter.clone(), reporter.clone()).await?;
+    let (channel, meter) =
+        connect(network, dropouts, peer, login, is_identified.clone(), reporter.clone()).await?;
     reporter.reach(DialStage::Secured);
 
     let asked_at = Instant::now();
@@ -41,38 +48,43 @@ pub async fn connect_and_identify(
     Ok(Node::new(peer.clone(), lane, channel, meter, identity, asked_at.elapsed()))
 }
 
-/// Opens a channel, with TLS if there is a login. A TLS channel never reconnects, and a plain one only until
-/// `is_identified` is set.
+/// Opens a channel, with TLS if there is a login.
 async fn connect(
+    network: &dyn Network,
+    dropouts: &Arc<Dropouts>,
     peer: &Peer,
     login: Option<&Login>,
     is_identified: Arc<AtomicBool>,
-    meter: Meter,
     reporter: StageReporter,
-) -> Result<Channel, NodeError> {
+) -> Result<(Channel, Box<dyn SocketMeter>), NodeError> {
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| NodeError::Unreachable(why.to_string()))?;
     let endpoint = endpoint
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(WINDOW_BYTES as u32);
-    let wrap = move |socket| {
+    let tls = login.map(|login| login.tls().map(|config| (config, trust::server_name(&login.cluster_id.0))));
+    let tls = tls.transpose().map_err(|error| NodeError::Unreachable(error.to_string()))?;
+    let contacts = dropouts.clone();
+    let on_connect = Arc::new(move || {
+        contacts.record_contact(Instant::now());
         reporter.reach(DialStage::Connected);
-        meter.attach(socket)
-    };
+    });
 
-    let connection = match login {
-        None => dial::plain_until(endpoint, is_identified, wrap).await,
-        Some(login) => {
-            let config = login.tls().map_err(|error| NodeError::Unreachable(error.to_string()))?;
-            let name = trust::server_name(&login.cluster_id.0);
-            dial::one_session_wrapped(endpoint, config, name, wrap).await.map(|(channel, _)| channel)
+    network.connect(ConnectRequest { endpoint, tls, is_identified, on_connect }).await.map_err(|error| {
+        if is_refused(&error) {
+            dropouts.record_contact(Instant::now());
         }
-    };
-    connection.map_err(|error| {
         let cause = dial::cause(&error);
         dial_error(&cause, cause.to_string())
     })
+}
+
+/// Whether a machine has answered that nothing listens at the port.
+fn is_refused(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |error| (*error).source())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Classifies the failure of the status call by which a node identifies itself.

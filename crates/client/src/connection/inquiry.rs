@@ -4,6 +4,7 @@
 //! other nodes who leads. It only gathers these facts, from which each waiting request decides for itself. A
 //! connection has one inquiry at a time, which ends with the silence, or soon after the last request.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::connection::liveness::SILENCE_MAX;
 use crate::connection::node::Node;
+use crate::connection::ping;
 use crate::connection::pool::Pool;
 
 /// How long the ping may take beyond the usual round trip, before new connections are opened.
@@ -25,13 +27,14 @@ const POLL_PERIOD: Duration = Duration::from_millis(150);
 /// Starts an inquiry in the background, unless the connection has one.
 pub fn start(pool: &Arc<Pool>, node: &Arc<Node>) {
     if let Some(started_at) = node.begin_inquiry() {
-        node.ping();
+        ping::start(pool, node);
         tokio::spawn(run(pool.clone(), node.clone(), started_at));
     }
 }
 
 async fn run(pool: Arc<Pool>, node: Arc<Node>, started_at: Instant) {
     let mut questions = JoinSet::new();
+    let mut asked = BTreeSet::new();
     sleep(node.round_trip() + PING_MARGIN).await;
 
     loop {
@@ -46,7 +49,11 @@ async fn run(pool: Arc<Pool>, node: Arc<Node>, started_at: Instant) {
         }
 
         if questions.is_empty() {
-            for peer in pool.candidates() {
+            asked.clear();
+        }
+        // A search may find the boards at new addresses meanwhile.
+        for peer in pool.candidates() {
+            if asked.insert(peer.clone()) {
                 questions.spawn(ask(pool.clone(), node.clone(), peer));
             }
         }
@@ -63,10 +70,11 @@ async fn ask(pool: Arc<Pool>, silent: Arc<Node>, peer: Peer) {
         {
             silent.record_other_answer();
             if node.identity.node_id == silent.identity.node_id {
-                return;
+                return silent.record_answer_elsewhere();
             }
 
             while let Ok(status) = node.admin().status(StatusRequest {}).await {
+                pool.dropouts.record_contact(Instant::now());
                 pool.routes(|routes| routes.record_status(&peer, status.get_ref()));
                 sleep(POLL_PERIOD).await;
             }

@@ -6,6 +6,8 @@
 //!
 //! Invariants:
 //! - A silent connection is kept as long as no new one answers, because then the network is down.
+//! - A connection that drains cannot be pinged, so its node's answers over another one count as life. They do so
+//!   only as long as the node's own pings arrive on it.
 //! - Requests share their connection, and may wait behind each other's bytes. So any bytes but pings excuse a
 //!   wait, but only as many as the requests can have had on their way. A stuck request thus times out beside
 //!   others that move.
@@ -23,6 +25,10 @@ pub const PING_INTERVAL: Duration = Duration::from_secs(2);
 const INQUIRY_AFTER: Duration = Duration::from_millis(500);
 /// The shortest silence that ends a watch, or a request that is expensive to repeat.
 pub const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The longest silence of a healthy connection that drains: a node pings after 10 s without a byte.
+const DRAINING_SILENCE_MAX: Duration = Duration::from_secs(15);
+/// A node has closed a connection whose link was down for this long.
+const DROPOUT_MAX: Duration = Duration::from_secs(30);
 /// The least time that a silent connection gets to show life after a new one has answered.
 const GRACE_MIN: Duration = Duration::from_secs(2);
 /// The time before the deadline that a request keeps for an attempt over the new connection.
@@ -39,8 +45,11 @@ pub struct Liveness {
     sampled_at: Instant,
     /// The bytes that have moved in either direction, without pings and prompt acknowledgements.
     pub moved_bytes: u64,
-    /// When life was last noticed.
+    /// When life was last noticed, and when last on this very connection.
     pub heard_at: Instant,
+    heard_here_at: Instant,
+    /// Whether the connection takes no new calls.
+    pub is_draining: bool,
     /// When a request last waited on the connection.
     pub awaited_at: Instant,
     /// The inquiry into the current silence, if one has begun.
@@ -95,6 +104,8 @@ impl Liveness {
             sampled_at: now,
             moved_bytes: 0,
             heard_at: now,
+            heard_here_at: now,
+            is_draining: false,
             awaited_at: now,
             inquiry: None,
         }
@@ -126,7 +137,16 @@ impl Liveness {
 
     pub fn record_life(&mut self, now: Instant) {
         self.heard_at = now;
+        self.heard_here_at = now;
         self.inquiry = None;
+    }
+
+    /// Records that the node has answered over another connection.
+    pub fn record_answer_elsewhere(&mut self, now: Instant) {
+        if self.is_draining && now - self.heard_here_at < DRAINING_SILENCE_MAX {
+            self.heard_at = now;
+            self.inquiry = None;
+        }
     }
 }
 
@@ -174,7 +194,9 @@ impl Wait {
         let Some(answered_at) = inquiry.answered_at else { return Verdict::Stay };
 
         // TCP doubles its pauses, so after a drop-out it may take as long again to resume.
-        let resumes_by = answered_at + (answered_at - inquiry.started_at) + GRACE_MIN;
+        let dropout = answered_at - inquiry.started_at;
+        let resumes_by =
+            answered_at + GRACE_MIN + if dropout < DROPOUT_MAX { dropout } else { Duration::ZERO };
         let is_dead = silence >= SILENCE_MAX && (now >= resumes_by || now + NEXT_ATTEMPT_TIME >= deadline);
         if is_dead || exceeds_patience(self.stalled) { Verdict::Leave } else { Verdict::Stay }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use dial::{Channel, Meter};
 use discovery::Peer;
+use proto::v1::StatusResponse;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::alerts_client::AlertsClient;
 use proto::v1::backup_client::BackupClient;
@@ -23,12 +24,12 @@ use proto::v1::settings_client::SettingsClient;
 use proto::v1::trash_client::TrashClient;
 use proto::v1::trust_client::TrustClient;
 use proto::v1::uploads_client::UploadsClient;
-use proto::v1::{StatusResponse, UploadProgressRequest};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster_id::ClusterId;
 use crate::connection::calls::CallStream;
 use crate::connection::liveness::{Inquiry, Liveness, SILENCE_MAX};
+use crate::connection::network::SocketMeter;
 
 /// The flow-control window of an answer, and so the most bytes that one request has on their way to this client.
 pub const WINDOW_BYTES: usize = 1 << 20;
@@ -45,10 +46,10 @@ pub struct Node {
     /// Which of the parallel connections to the node this is.
     pub lane: usize,
     channel: Channel,
-    meter: Meter,
+    meter: Box<dyn SocketMeter>,
     transport: Mutex<CallTransport>,
     liveness: Mutex<Liveness>,
-    ping: Arc<Mutex<Ping>>,
+    ping: Mutex<Ping>,
     in_flight_bytes: AtomicU64,
     /// Whether the connection has failed a request, and takes no new ones.
     is_retired: AtomicBool,
@@ -81,7 +82,7 @@ impl Node {
         peer: Peer,
         lane: usize,
         channel: Channel,
-        meter: Meter,
+        meter: Box<dyn SocketMeter>,
         identity: StatusResponse,
         round_trip: Duration,
     ) -> Node {
@@ -93,7 +94,7 @@ impl Node {
             meter,
             transport: Mutex::new(CallTransport::Unopened),
             liveness: Mutex::new(Liveness::new(Instant::now())),
-            ping: Arc::new(Mutex::new(Ping { is_running: false, round_trip })),
+            ping: Mutex::new(Ping { is_running: false, round_trip }),
             in_flight_bytes: AtomicU64::new(0),
             is_retired: AtomicBool::new(false),
         }
@@ -102,7 +103,7 @@ impl Node {
     /// Wraps a channel to the local socket of this board's node.
     pub fn local(channel: Channel, identity: StatusResponse) -> Node {
         let peer = Peer { host: "localhost".into(), port: u16::try_from(identity.port).unwrap_or_default() };
-        Node::new(peer, 0, channel, Meter::default(), identity, Duration::ZERO)
+        Node::new(peer, 0, channel, Box::new(Meter::default()), identity, Duration::ZERO)
     }
 
     pub fn kv(&self) -> KvClient<Channel> {
@@ -252,23 +253,31 @@ impl Node {
         self.ping.lock().unwrap().round_trip
     }
 
-    /// Makes the node send a few bytes, unless an earlier ping is unanswered. This is a call, because tonic sends
-    /// no HTTP/2 ping on demand. The error of an older node serves as well as an answer.
-    pub fn ping(&self) {
-        if std::mem::replace(&mut self.ping.lock().unwrap().is_running, true) {
-            return;
-        }
+    /// Records that the connection takes no new calls, although its streams may go on.
+    pub fn record_draining(&self) {
+        self.liveness.lock().unwrap().is_draining = true;
+    }
 
-        let ping = self.ping.clone();
-        let mut uploads = self.uploads();
-        tokio::spawn(async move {
-            let sent_at = Instant::now();
-            let _any_answer = uploads.upload_progress(UploadProgressRequest::default()).await;
-            let mut ping = ping.lock().unwrap();
-            // The estimate grows in steps, so that one drop-out does not delay the next inquiry by its length.
-            ping.round_trip = sent_at.elapsed().min(2 * ping.round_trip + ROUND_TRIP_STEP);
-            ping.is_running = false;
-        });
+    /// Records that this connection's node has answered, perhaps over another one.
+    pub fn record_answer_elsewhere(&self) {
+        self.liveness.lock().unwrap().record_answer_elsewhere(Instant::now());
+    }
+
+    /// Records the node's report that bytes of this connection keep arriving.
+    pub fn record_life(&self) {
+        self.liveness.lock().unwrap().record_life(Instant::now());
+    }
+
+    /// Records the start of a ping. Returns false if an earlier one is unanswered.
+    pub fn begin_ping(&self) -> bool {
+        !std::mem::replace(&mut self.ping.lock().unwrap().is_running, true)
+    }
+
+    pub fn end_ping(&self, time: Duration) {
+        let mut ping = self.ping.lock().unwrap();
+        // The estimate grows in steps, so that one drop-out does not delay the next inquiry by its length.
+        ping.round_trip = time.min(2 * ping.round_trip + ROUND_TRIP_STEP);
+        ping.is_running = false;
     }
 
     /// Marks the connection as failed. Its socket is aborted when its last request has ended.

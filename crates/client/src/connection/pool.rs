@@ -29,10 +29,13 @@ use crate::address_cache::{AddressCache, KnownCluster};
 use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::connection::active_login::ActiveLogin;
 use crate::connection::dialing::{Dial, DialGuard, DialResult};
+use crate::connection::dropouts::Dropouts;
 use crate::connection::handshake::connect_and_identify;
+use crate::connection::network::{Network, Tcp};
 use crate::connection::node::Node;
 use crate::connection::routes::{Destination, Routes};
 use crate::connection::sessions::Sessions;
+use crate::connection::time_limit::TimeLimit;
 use crate::fault::{NodeError, RECOVERED};
 use crate::login::file::Login;
 
@@ -59,6 +62,8 @@ pub struct Pool {
     lane_counter: AtomicUsize,
     /// The sessions of the one cluster whose nodes are used.
     pub sessions: Sessions,
+    pub network: Arc<dyn Network>,
+    pub dropouts: Arc<Dropouts>,
     state: Mutex<PoolState>,
 }
 
@@ -103,6 +108,8 @@ impl Pool {
             lanes: lanes.max(1),
             lane_counter: AtomicUsize::new(0),
             sessions: Sessions::default(),
+            network: Arc::new(Tcp),
+            dropouts: Arc::default(),
             state: Mutex::new(PoolState { routes: Routes::new(given), cluster, ..PoolState::default() }),
         }
     }
@@ -127,6 +134,14 @@ impl Pool {
     pub fn report_outage(&self) {
         if let Some(outages) = &self.outages {
             let _one_is_enough = outages.try_send(());
+        }
+    }
+
+    /// Stops the clock of a waiting request during a drop-out, if the caller has asked for that.
+    pub fn excuse_dropout(&self, now: Instant, limit: &mut TimeLimit) {
+        // A router that has restarted may give the boards new addresses.
+        if self.dropouts.excuse(now, limit) {
+            self.report_outage();
         }
     }
 
@@ -388,16 +403,24 @@ async fn run_dial(pool: &Weak<Pool>, peer: &Peer, lane: usize, dial: &Dial) -> D
 /// Connects to `peer`, fetches its status, checks its cluster, and renews the login if that is due.
 async fn open(pool: &Weak<Pool>, peer: &Peer, lane: usize, dial: &Dial) -> Result<Node, NodeError> {
     let upgrade = || pool.upgrade().ok_or_else(|| dial.no_answer());
+    let network = upgrade()?.network.clone();
+    let dropouts = upgrade()?.dropouts.clone();
     let login = upgrade()?.login.as_ref().map(ActiveLogin::current);
     // With a login, a node must prove its identity, even on this machine: while the node is down, any program
     // may use its port.
-    let mut node = dial::race(|| connect_and_identify(peer, lane, login.as_ref(), dial.reporter())).await;
+    let mut node = dial::race(|| {
+        connect_and_identify(&*network, &dropouts, peer, lane, login.as_ref(), dial.reporter())
+    })
+    .await;
 
     let pool = upgrade()?;
     if let (Err(NodeError::LockedOut(_)), Some(login)) = (&node, &pool.login)
         && let Some(new) = login.replace_local().await?
     {
-        node = dial::race(|| connect_and_identify(peer, lane, Some(&new), dial.reporter())).await;
+        node = dial::race(|| {
+            connect_and_identify(&*network, &dropouts, peer, lane, Some(&new), dial.reporter())
+        })
+        .await;
     }
     let node = node?;
 

@@ -26,6 +26,7 @@ use crate::connection::backoff::Backoff;
 use crate::connection::dialing::{DIAL_PATIENCE, Dial};
 use crate::connection::liveness::Patience;
 use crate::connection::node::Node;
+use crate::connection::planted::{Bug, is_planted};
 use crate::connection::pool::Pool;
 use crate::connection::routes::Destination;
 use crate::connection::time_limit::{PAUSE_MIN, TimeLimit};
@@ -33,7 +34,6 @@ use crate::error::Error;
 use crate::explain::{self, RequestKind};
 use crate::fault::NodeError;
 use crate::fault::{Effect, Fault};
-use crate::random::random;
 use crate::survey::Survey;
 
 /// How long a round waits for a new dial to an address that is known to be silent.
@@ -283,6 +283,7 @@ impl Retry {
 
     async fn search(&mut self, destination: Destination) -> Result<Arc<Node>, Error> {
         loop {
+            self.pool.excuse_dropout(Instant::now(), &mut self.limit);
             if Instant::now() >= self.limit.deadline() {
                 return Err(self.give_up().await);
             }
@@ -409,7 +410,11 @@ impl Retry {
             return Err(error);
         }
 
-        let pause = self.backoff.pause(random());
+        if is_planted(Bug::DoubtForgotten) {
+            self.in_doubt = None;
+        }
+
+        let pause = self.backoff.pause(self.pool.network.jitter());
         let wake_at = self.limit.deadline().min(Instant::now() + pause);
         sleep_until(wake_at).await;
         // The process may have been suspended.
@@ -426,7 +431,7 @@ impl Retry {
         let survey = self.diagnose().await;
         let mut error = match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
-            None => explain::gave_up(&self.failures, &survey, self.limit.since().elapsed()),
+            None => explain::gave_up(&self.failures, &survey, self.limit.waited(Instant::now())),
         };
         if let Some(restarts) = self.limit.excessive_restarts() {
             error.message += &format!("; the transfer had broken off {restarts} times");

@@ -20,6 +20,7 @@ use std::sync::Mutex;
 
 use proto::v1;
 
+use crate::connection::planted::{Bug, is_planted};
 use crate::error::{Error, Kind};
 
 /// The maximum number of idle sessions: enough for the calls of four full streams, and less than half of the
@@ -104,6 +105,9 @@ impl Sessions {
     pub fn for_retry(&self, session: Session, expired: Option<u64>) -> Result<Session, Error> {
         match expired {
             Some(index) => self.replace(&session, index),
+            None if is_planted(Bug::NewSerialOnRetry) => {
+                Ok(Session { serial: session.serial + 1, ..session })
+            }
             None => Ok(session),
         }
     }

@@ -8,12 +8,13 @@
 //! - After `RESTARTS_MAX` restarts, or once a live node has left the request unanswered, only an attempt that gets
 //!   further than all earlier ones makes progress.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use proto::v1::Reason;
 use tokio::time::Instant;
 
-const RESTARTS_MAX: u32 = 3;
+pub const RESTARTS_MAX: u32 = 3;
 /// The least time that a failed attempt must have gained to count as a restart.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 /// An attempt that waits for its node reports far more often than this. A longer gap is local: a slow file has
@@ -38,6 +39,9 @@ pub struct TimeLimit {
     restarts: u32,
     /// Whether a live node has left the request unanswered since it last advanced.
     is_stuck: bool,
+    /// How long the clock has been paused since the last progress, and the end of the latest pause.
+    paused: Duration,
+    paused_until: Instant,
 }
 
 impl TimeLimit {
@@ -57,6 +61,8 @@ impl TimeLimit {
             earlier_position: 0,
             restarts: 0,
             is_stuck: false,
+            paused: Duration::ZERO,
+            paused_until: now,
         }
     }
 
@@ -77,6 +83,18 @@ impl TimeLimit {
         self.since + self.time
     }
 
+    /// Returns how long the request has waited without progress, including the pauses of its clock.
+    pub fn waited(&self, now: Instant) -> Duration {
+        now - self.since + self.paused
+    }
+
+    /// Whether the attempt has made no progress for as long as it had made progress before, but for `time_min` at
+    /// least, and for half of the limit at most. The more a restart would cost, the later this is the case.
+    pub fn stands_still(&self, now: Instant, time_min: Duration) -> bool {
+        let invested = self.since - self.attempt_started_at;
+        now - self.since.max(self.attempt_started_at) >= invested.max(time_min).min(self.time / 2)
+    }
+
     /// Returns the number of restarts if there were too many, so that bytes which are sent again do not count.
     pub fn excessive_restarts(&self) -> Option<u32> {
         (self.restarts > RESTARTS_MAX).then_some(self.restarts)
@@ -93,7 +111,7 @@ impl TimeLimit {
     pub fn advance(&mut self, now: Instant, position: u64) {
         self.position = position;
         self.is_stuck = false;
-        self.excuse(now, now - self.since);
+        self.excuse(now, self.waited(now));
     }
 
     /// Gives back `time`, which was spent on moving bytes or on local I/O. Unused time is not saved up.
@@ -104,6 +122,20 @@ impl TimeLimit {
         let counts_resent = self.restarts <= RESTARTS_MAX && !self.is_stuck;
         if !self.is_hard && (counts_resent || self.position > self.earlier_position) {
             self.since = now.min(self.since + time);
+            self.paused = self.paused.saturating_sub(time);
+        }
+    }
+
+    /// Gives back a `period` in which the network was down, as far as that has not been done already. A pause is no
+    /// progress, and all pauses without progress between them last at most `total_max`.
+    pub fn pause(&mut self, period: Range<Instant>, total_max: Duration) {
+        let start = period.start.max(self.paused_until).max(self.since);
+        let time = (period.end - start).min(total_max.saturating_sub(self.paused));
+        self.paused += time;
+        self.paused_until = self.paused_until.max(period.end);
+
+        for instant in [&mut self.since, &mut self.since_before_attempt, &mut self.attempt_started_at] {
+            *instant += time;
         }
     }
 

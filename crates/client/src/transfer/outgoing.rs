@@ -1,14 +1,15 @@
 //! Streams a value to one node, for an upload or a restore, and reports its progress to the time limit.
 //!
-//! Bytes that were only read ahead are no progress. Bytes that the node passes on to other nodes are, because
-//! the answer waits for them, although this client's own connection is quiet.
+//! Bytes that were only read ahead are no progress. The node is asked for two counts that this client cannot see on
+//! its own connection: the bytes that have arrived there, since a proxy acknowledges all at once, and those that it
+//! has passed on to other nodes, for which the answer waits.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use proto::UPLOAD_ID_METADATA;
-use proto::v1::{Reason, UploadProgressRequest};
+use proto::v1::{Reason, UploadProgressResponse};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,6 +19,7 @@ use crate::CHUNK_BYTES;
 use crate::connection::attempt::Attempt;
 use crate::connection::liveness::Patience;
 use crate::connection::node::Node;
+use crate::connection::ping;
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::{Effect, Fault};
@@ -29,7 +31,8 @@ const MESSAGES_QUEUED: usize = 2;
 /// The most bytes that can be queued before the node reads any: this queue, two chunks in the HTTP/2 library,
 /// and the node's window.
 const READ_AHEAD_BYTES: usize = (MESSAGES_QUEUED + 3) * CHUNK_BYTES;
-/// How often within the stall time a waiting upload asks the node for its progress.
+/// How often an upload asks the node for its progress: after each period, and that often within the stall time.
+const POLL_PERIOD_MAX: Duration = Duration::from_secs(1);
 const POLLS_PER_STALL_TIME: u32 = 6;
 
 /// Identifies an upload to the nodes, over all its attempts.
@@ -53,10 +56,14 @@ pub struct Outgoing<'a, M, A> {
     call: Pin<Box<dyn Future<Output = Result<Response<A>, Status>> + Send + 'a>>,
     /// `None` once the stream is finished.
     messages: Option<mpsc::Sender<M>>,
-    /// The bytes of the value that were queued, and those that the node has reported as passed on.
+    /// The bytes of the value that were queued.
     queued_bytes: u64,
-    replicated_bytes: u64,
+    /// The node's last report, and the wait for its next one. That outlasts the wait for one chunk.
+    report: UploadProgressResponse,
+    next_report: NextReport<'a>,
 }
+
+type NextReport<'a> = Pin<Box<dyn Future<Output = UploadProgressResponse> + Send + 'a>>;
 
 impl UploadId {
     pub fn new() -> UploadId {
@@ -76,13 +83,16 @@ impl<'a, M, A> Outgoing<'a, M, A> {
         let mut request = Request::new(ReceiverStream::new(queue));
         request.metadata_mut().insert(UPLOAD_ID_METADATA, id.0.into());
 
+        let attempt = retry.attempt(node, Patience::Full, READ_AHEAD_BYTES);
+        let report = UploadProgressResponse::default();
         Outgoing {
-            attempt: retry.attempt(node, Patience::Full, READ_AHEAD_BYTES),
+            next_report: next_report(&attempt, id, report),
+            attempt,
             id,
             call: Box::pin(call(request)),
             messages: Some(messages),
             queued_bytes: 0,
-            replicated_bytes: 0,
+            report,
         }
     }
 
@@ -138,20 +148,31 @@ impl<'a, M, A> Outgoing<'a, M, A> {
     /// Waits for `step`, unless the node answers or the attempt is given up first.
     async fn wait<T>(&mut self, effect: Effect, step: impl Future<Output = T>) -> Result<T, Stopped<A>> {
         let mut step = pin!(step);
-        let node = self.attempt.node();
-        let stall_time = self.attempt.limit.time();
         loop {
-            let replication =
-                until_replicated(node, self.id, self.replicated_bytes, stall_time / POLLS_PER_STALL_TIME);
             tokio::select! {
                 biased;
                 answer = &mut self.call => return Err(stopped_by(answer, effect)),
                 output = self.attempt.wait(effect, &mut step) => return output.map_err(Stopped::Fault),
-                bytes = replication => {
-                    self.replicated_bytes = bytes;
-                    self.attempt.limit.excuse(Instant::now(), stall_time);
-                }
+                report = &mut self.next_report => self.record_report(report),
             }
+        }
+    }
+
+    /// Counts a new report of the node as progress.
+    fn record_report(&mut self, report: UploadProgressResponse) {
+        let earlier = std::mem::replace(&mut self.report, report);
+        self.next_report = next_report(&self.attempt, self.id, report);
+
+        let now = Instant::now();
+        let waited = self.attempt.limit.waited(now);
+        if report.received_bytes != earlier.received_bytes {
+            self.attempt.node().record_life();
+            // The bytes may have arrived at the beginning of the period, at a node whose disk has hung since.
+            let period = poll_period(&self.attempt);
+            self.attempt.limit.excuse(now, (now - self.attempt.limit.since()).saturating_sub(period));
+        }
+        if report.replicated_bytes != earlier.replicated_bytes {
+            self.attempt.limit.excuse(now, waited);
         }
     }
 }
@@ -163,15 +184,24 @@ fn stopped_by<A>(answer: Result<Response<A>, Status>, effect: Effect) -> Stopped
     }
 }
 
-/// Asks the node after each `period`, until it has passed on more than `known_bytes` of the upload, and returns
-/// that count. Nodes up to 0.8.0 never report one.
-async fn until_replicated(node: &Node, id: UploadId, known_bytes: u64, period: Duration) -> u64 {
-    loop {
-        sleep(period).await;
-        if let Ok(progress) = node.uploads().upload_progress(UploadProgressRequest { upload_id: id.0 }).await
-            && progress.get_ref().replicated_bytes > known_bytes
-        {
-            return progress.get_ref().replicated_bytes;
+fn poll_period(attempt: &Attempt<'_>) -> Duration {
+    POLL_PERIOD_MAX.min(attempt.limit.time() / POLLS_PER_STALL_TIME)
+}
+
+/// Asks the node after each period, until it reports other counts than `known`. They are lower if `known` was still
+/// about the previous attempt. Nodes up to 0.8.0 never report any.
+fn next_report<'a>(attempt: &Attempt<'a>, id: UploadId, known: UploadProgressResponse) -> NextReport<'a> {
+    let pool = attempt.pool();
+    let node = attempt.node();
+    let period = poll_period(attempt);
+    Box::pin(async move {
+        loop {
+            sleep(period).await;
+            if let Some(report) = ping::upload_progress(pool, node, id.0).await
+                && ![known, UploadProgressResponse::default()].contains(&report)
+            {
+                return report;
+            }
         }
-    }
+    })
 }
