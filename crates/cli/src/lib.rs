@@ -45,6 +45,7 @@ mod bucket_hint;
 mod commands;
 mod connect;
 mod disk_space;
+mod dropouts;
 mod encoding;
 mod eviction_guard;
 mod exclude;

@@ -12,6 +12,7 @@ use crate::{
     args::{Bytes, bytes},
     bucket_hint,
     connect::connect,
+    dropouts,
     exclude::{Exclude, Pattern},
     exit::Exit,
     files::{
@@ -82,6 +83,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
 
     if args.watch {
         let client = connect_when_available(settings, console).await?.for_transfer();
+        dropouts::wait_out(&client, settings, console);
         let watch = FolderWatch {
             client: &client,
             folder,
@@ -105,6 +107,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
 
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
     let client = stall_notice::before_bar(console, connect(settings)).await?.for_transfer();
+    dropouts::wait_out(&client, settings, console);
     let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());

@@ -12,6 +12,7 @@ use crate::{
         set::{stdin, store},
     },
     connect::connect,
+    dropouts,
     exclude::{Exclude, Pattern},
     exit::Exit,
     files::{
@@ -119,6 +120,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     local_path::warn_of_destination(&key.0, console);
 
     let client = before_bar(console, connect(settings)).await?;
+    dropouts::wait_out(&client, settings, console);
     let value = match source {
         Source::File(path) if file.0 != b"-" => Ready::with_mtime(&path).await?,
         source => Ready::of(source).await?,
@@ -205,6 +207,7 @@ async fn upload_many(
     let roots = UploadRoots::pin(paths, &exclude);
     let files = walk()?;
     let client = before_bar(console, connect(settings)).await?.for_transfer();
+    dropouts::wait_out(&client, settings, console);
 
     let is_only_new = args.condition.if_absent;
     if !(is_only_new || args.yes || args.dry_run)

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::{
     connect::connect,
+    dropouts,
     local_node::socket,
     lost_blobs,
     settings::Settings,
@@ -40,7 +41,9 @@ impl ReadSource {
     /// old its data is.
     pub async fn open(is_stale: bool, settings: &Settings, console: &Console) -> Result<ReadSource, Error> {
         if !is_stale {
-            return connect(settings).await.map(ReadSource::Cluster);
+            let client = connect(settings).await?;
+            dropouts::wait_out(&client, settings, console);
+            return Ok(ReadSource::Cluster(client));
         }
         if settings.peers.is_some() {
             let message = "--stale reads only from the node of this board, not over the network";

@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 pub use self::args::Restore;
 use crate::{
     connect::connect,
+    dropouts,
     exit::Exit,
     files::report::TransferReport,
     interrupt::unless_interrupted,
@@ -88,6 +89,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     }
 
     let client = connect(settings).await?.for_transfer();
+    dropouts::wait_out(&client, settings, console);
     let result = unless_interrupted(run.write_to_cluster(&client)).await?;
     run.bar.clear();
 
