@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Makes the transfers of all clones wait up to five minutes if no board can be reached any more. `notify` gets
-    /// a message for the user each time that they begin to wait.
+    /// a message for the user when they begin to wait, and when they go on.
     #[doc(hidden)]
     pub fn wait_out_dropouts(&self, notify: impl Fn(&str) + Send + Sync + 'static) {
         self.pool.dropouts.wait_out(Box::new(notify));

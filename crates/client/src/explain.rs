@@ -71,6 +71,21 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     }
 }
 
+/// Names the cause of a request's `error`, when none of the addresses `peers` has answered for `length`.
+pub(crate) fn after_dropout(error: Error, peers: &[Peer], length: Duration) -> Error {
+    let peers: Vec<String> = peers.iter().take(LISTED_PEERS_MAX).map(ToString::to_string).collect();
+    let cause = format!("no board could be reached for {} s: {}", length.as_secs(), peers.join(", "));
+    let advice = "check the network of this machine, and the power of the boards";
+    match error.kind {
+        Kind::Unknown => Error {
+            message: format!("{}; {cause}", error.message),
+            next: format!("{advice}; {}", error.next),
+            ..error
+        },
+        _ => Error { message: cause, next: format!("{advice}; then run the command again"), ..error },
+    }
+}
+
 /// Why an attempt at a connected node failed.
 #[derive(Clone, Copy)]
 pub(crate) struct Refusal<'a> {

@@ -37,16 +37,27 @@ struct Contact {
 }
 
 impl Dropouts {
-    /// Makes requests wait from now on. `notify` gets a message at the beginning of each drop-out.
+    /// Makes requests wait from now on. `notify` gets a message when a drop-out begins, and when it ends.
     pub fn wait_out(&self, notify: Notify) {
         self.notify.get_or_init(|| notify);
     }
 
     pub fn record_contact(&self, at: Instant) {
         let mut contact = self.state.lock().unwrap();
-        if Some(at) > contact.last_at {
-            *contact = Contact { last_at: Some(at), lost_at: None };
+        if Some(at) <= contact.last_at {
+            return;
         }
+
+        let earlier = std::mem::replace(&mut *contact, Contact { last_at: Some(at), lost_at: None });
+        drop(contact);
+        if let (Some(_), Some(notify)) = (earlier.lost_at, self.notify.get()) {
+            notify("the network is back; going on");
+        }
+    }
+
+    /// Returns how long the current drop-out has lasted, if requests have waited for its end.
+    pub fn length(&self, now: Instant) -> Option<Duration> {
+        Some(now - self.state.lock().unwrap().lost_at?)
     }
 
     /// Gives a waiting request back the time of the current drop-out. Returns false if none is waited out.

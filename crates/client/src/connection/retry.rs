@@ -433,6 +433,9 @@ impl Retry {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
             None => explain::gave_up(&self.failures, &survey, self.limit.waited(Instant::now())),
         };
+        if let Some(length) = self.pool.dropouts.length(Instant::now()) {
+            error = explain::after_dropout(error, &self.pool.candidates(), length);
+        }
         if let Some(restarts) = self.limit.excessive_restarts() {
             error.message += &format!("; the transfer had broken off {restarts} times");
         }

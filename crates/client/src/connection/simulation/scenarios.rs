@@ -156,7 +156,7 @@ async fn transfers_outlast_long_dropouts_if_they_were_asked_to() {
 
         amid(world.upload("video", VIDEO_BYTES), dropout()).await.unwrap();
         amid(world.download("video"), dropout()).await.unwrap();
-        assert_eq!(notices.load(Ordering::Relaxed), 2, "{time:?}");
+        assert_eq!(notices.load(Ordering::Relaxed), 4, "{time:?}: each has a beginning and an end");
     }
 }
 
@@ -169,7 +169,7 @@ async fn a_dropout_ends_a_transfer_at_its_limit() {
     wait_out_dropouts(&world);
     let (error, time) = time_to_fail(&world, world.link.drop_out(2 * WAIT_MAX)).await;
     assert_about(time, WAIT_MAX);
-    assert!(error.kind == Kind::NotExecuted && error.message.contains("after 30"), "{error}");
+    assert!(error.kind == Kind::NotExecuted && error.message.ends_with(" s: pi0:1, pi1:1, pi2:1"), "{error}");
 
     // The next file does not wait all over again.
     let began_at = Instant::now();
