@@ -355,13 +355,29 @@ impl Node {
         self.shutdown.stopped().await;
     }
 
+    /// Resolves once the process has to start anew, as after a power cut.
+    pub async fn restart_requested(&self) {
+        self.shutdown.restart_requested().await;
+    }
+
     /// The message for the owner of a board that was removed from its cluster.
     pub(crate) fn removed_message(&self) -> String {
         format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin())
     }
 
     /// Instructions for making a board that belongs to a cluster join one as a new node.
-    pub(crate) fn how_to_rejoin(&self) -> String {
+    fn how_to_rejoin(&self) -> String {
+        match self.tls.current() {
+            Some(_) => {
+                "run `sudo rusty-kv token new` on a member, and the command that it prints on this board"
+                    .into()
+            }
+            None => self.how_to_start_blank(),
+        }
+    }
+
+    /// Instructions for giving a board a blank node by hand.
+    pub(crate) fn how_to_start_blank(&self) -> String {
         format!(
             "stop its node, move {} away, start it, and run `sudo rusty-kv cluster join TOKEN`: the board \
              then is a new one",

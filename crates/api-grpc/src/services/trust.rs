@@ -53,6 +53,14 @@ impl trust_server::Trust for Services {
         Ok(Response::new(auth::join(&self.node, request.into_inner()).await?))
     }
 
+    async fn leave_cluster(
+        &self,
+        request: Request<wire::LeaveClusterRequest>,
+    ) -> Reply<wire::LeaveClusterResponse> {
+        Caller::of(&request).require_local()?;
+        Ok(Response::new(auth::leave(&self.node, request.into_inner()).await?))
+    }
+
     async fn local_login(&self, request: Request<wire::RenewRequest>) -> Reply<wire::AdmitResponse> {
         Caller::of(&request).require_local()?;
         Ok(Response::new(auth::local_login(&self.node, &request.into_inner().csr).await?))

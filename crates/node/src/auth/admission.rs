@@ -19,11 +19,14 @@ use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, Trus
 use tokio::{sync::Mutex, time::Instant};
 use trust::{Authority, Grant, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
-use super::{cluster_time, logins, proof_limiter::ProofLimiter, token_uses::CountedTokenUses, trust_state};
+use super::{
+    cluster_time, logins, proof_limiter::ProofLimiter, summary::summarize, token_uses::CountedTokenUses,
+    trust_state,
+};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
-    convert::{PROTOCOL_VERSION, logins::stored_role},
+    convert::{Identity, PROTOCOL_VERSION, logins::stored_role},
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{leads, member, read_barrier},
@@ -39,6 +42,7 @@ const CSR_MAX_BYTES: usize = 8 << 10;
 /// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
 /// the new authority may connect to any node.
 const AUTHORITY_SPREAD_TIME: Duration = Duration::from_secs(5);
+pub(super) const TOKEN_UNKNOWN: &str = "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token new` makes one";
 const TOKEN_USED_UP: &str = "this token is used up; `rusty-kv token new` makes another";
 const TOKEN_EXPIRED: &str = "this token has expired; `rusty-kv token new` makes another";
 
@@ -118,10 +122,7 @@ pub async fn admit(
     let Some(token) = proven_token()? else {
         admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
         node.tls.record_refusal(remote.ip(), "a wrong token");
-        return Err(not_admitted(
-            "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token \
-             new` makes one",
-        ));
+        return Err(not_admitted(TOKEN_UNKNOWN));
     };
     if token.uses_left == Some(0) && !token_uses.contains(&token.id, &request.csr) {
         return Err(not_admitted(TOKEN_USED_UP));
@@ -133,6 +134,10 @@ pub async fn admit(
     match (request.who, &token.grants) {
         (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
             admit_node(node, &mut token_uses, &token.id, applicant, &request.csr, remote.ip()).await
+        }
+        (Some(Applicant::Inquirer(applicant)), TokenGrant::Node) => {
+            drop(token_uses);
+            answer_inquirer(node, applicant).await
         }
         (
             Some(Applicant::Client(applicant)),
@@ -157,7 +162,7 @@ pub async fn admit(
             log::info!(address:% = remote.ip(); "a client logged in");
             Ok(response(node, &signer, certificate))
         }
-        (Some(Applicant::Node(_)), _) => Err(not_admitted(
+        (Some(Applicant::Node(_) | Applicant::Inquirer(_)), _) => Err(not_admitted(
             "this token is for clients: `rusty-kv login TOKEN`; boards need one of `rusty-kv token new`",
         )),
         (Some(Applicant::Client(_)), TokenGrant::Node) => Err(not_admitted(
@@ -176,23 +181,7 @@ async fn admit_node(
     csr: &[u8],
     from: IpAddr,
 ) -> Result<wire::AdmitResponse, Error> {
-    let identity = applicant.me.ok_or_else(|| malformed("the board did not identify itself"))?;
-    let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
-    if identity.protocol_version != PROTOCOL_VERSION {
-        let message = format!(
-            "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",
-            identity.protocol_version
-        );
-        return Err(rejected(Reason::ProtocolVersion, message));
-    }
-    if identity.cluster_name != node.config.cluster_name.as_str() {
-        let message = format!(
-            "it is configured for cluster \"{}\", and the token is of \"{}\"; set cluster.name there",
-            identity.cluster_name, node.config.cluster_name
-        );
-        return Err(rejected(Reason::OtherCluster, message));
-    }
-
+    let identity = check_board(node, applicant)?;
     let membership = member(node)?.engine.status().membership.clone();
     if membership.is_voter(identity.id) || identity.id == node.id {
         return Err(rejected(Reason::NotAMember, format!("node {} is a voter already", identity.id)));
@@ -224,6 +213,46 @@ async fn admit_node(
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
     log::info!(peer:% = identity.id, name = identity.name.as_str(), address:%; "let a board in");
     Ok(response(node, &signer, certificate))
+}
+
+/// Describes this cluster to a board with a valid token, which is about to leave its own.
+async fn answer_inquirer(
+    node: &Arc<Node>,
+    applicant: wire::NodeApplicant,
+) -> Result<wire::AdmitResponse, Error> {
+    let identity = check_board(node, applicant)?;
+    let member = member(node)?;
+    let is_member = identity.cluster_id == Some(member.cluster_id)
+        && member.engine.status().membership.contains(identity.id);
+
+    let summary = Some(summarize(node, member).await);
+    Ok(wire::AdmitResponse {
+        certificate: None,
+        summary,
+        is_member,
+        ..response(node, &signer(node)?, Vec::new())
+    })
+}
+
+/// Returns the identity of a board, unless its version or its configuration rule out that it joins.
+fn check_board(node: &Node, applicant: wire::NodeApplicant) -> Result<Identity, Error> {
+    let identity = applicant.me.ok_or_else(|| malformed("the board did not identify itself"))?;
+    let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
+    if identity.protocol_version != PROTOCOL_VERSION {
+        let message = format!(
+            "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",
+            identity.protocol_version
+        );
+        return Err(rejected(Reason::ProtocolVersion, message));
+    }
+    if identity.cluster_name != node.config.cluster_name.as_str() {
+        let message = format!(
+            "it is configured for cluster \"{}\", and the token is of \"{}\"; set cluster.name there",
+            identity.cluster_name, node.config.cluster_name
+        );
+        return Err(rejected(Reason::OtherCluster, message));
+    }
+    Ok(identity)
 }
 
 /// Issues a new certificate to a node or client that already has one.
@@ -306,6 +335,7 @@ pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitRespo
         cluster_name: node.config.cluster_name.to_string(),
         addresses,
         formed_id: node.member().map(|member| member.cluster_id.to_vec()).unwrap_or_default().into(),
+        ..Default::default()
     }
 }
 

@@ -45,8 +45,8 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(20);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 /// How often the addresses are tried, with pauses in between. An election or another membership change may be
 /// in progress, or a new cluster may not have announced itself yet.
-const ROUNDS: usize = 5;
-const ROUND_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const ROUNDS: usize = 5;
+pub(super) const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const AUTHORITY_POLL_PERIOD: Duration = Duration::from_millis(100);
 
@@ -56,21 +56,14 @@ pub async fn join(
     request: wire::JoinClusterRequest,
 ) -> Result<wire::JoinClusterResponse, Error> {
     let _guard = node.tls.entering.lock().await;
-    let token: Token = request
-        .token
-        .parse()
-        .map_err(|error: trust::Error| rejected(Reason::NotAdmitted, error.to_string()))?;
+    let token = parse_token(&request.token)?;
 
     // A board with credentials is a member already, or was interrupted while it joined.
     if let Some(tls_configs) = node.tls.current() {
         let authorities = &tls_configs.credentials.tls.authorities;
         if !authorities.iter().any(|authority| trust::hash_of(authority) == token.ca_hash) {
-            let message = "this board belongs to another cluster than the token, or to one that has \
-                           rotated its authority since";
-            let message = format!(
-                "{message}: then `sudo rusty-kv token new` makes another. To enter another cluster {}",
-                node.how_to_rejoin()
-            );
+            let message = "this board belongs to another cluster than the token, or to one that has rotated its \
+                           authority since: then `sudo rusty-kv token new` makes another";
             return Err(rejected(Reason::OtherCluster, message));
         }
 
@@ -92,7 +85,7 @@ pub async fn join(
             format!(
                 "this board belongs to an open cluster, or has promised to form one. To enter another \
                  cluster {}",
-                node.how_to_rejoin()
+                node.how_to_start_blank()
             ),
         ));
     }
@@ -112,6 +105,10 @@ pub async fn join(
     start_as_member(node, cluster_id).await?;
     wait_for_authority(node).await;
     Ok(response(node, cluster_id, true))
+}
+
+pub(super) fn parse_token(text: &str) -> Result<Token, Error> {
+    text.parse().map_err(|error: trust::Error| rejected(Reason::NotAdmitted, error.to_string()))
 }
 
 /// Waits until the log has delivered the authority, because only then can root on this board log in locally.
@@ -255,7 +252,6 @@ async fn obtain_credentials(
 }
 
 /// Asks the node at `address` for admission, and returns the credentials and the members' addresses.
-/// `Reason::UnknownNode` means that no member of the token's cluster gave a usable answer there.
 async fn request_admission(
     node: &Arc<Node>,
     token: &Token,
@@ -263,6 +259,22 @@ async fn request_admission(
     address: &str,
     connection: Result<(Channel, Proof), Cause>,
 ) -> Result<(NodeCredentials, Vec<String>), Error> {
+    let who =
+        Applicant::Node(wire::NodeApplicant { me: Some(crate::convert::identity_to_wire(&node.identity())) });
+    let admitted = call_admit(token, csr, who, address, connection).await?;
+    crate::security::credentials::admitted(admitted, node.id, token.ca_hash, key)
+        .map_err(|error| not_executed(Reason::UnknownNode, format!("{address}: {error}")))
+}
+
+/// Proves the token to the node at `address`, and returns its response. `Reason::UnknownNode` means that no member
+/// of the token's cluster gave a usable answer there.
+pub(super) async fn call_admit(
+    token: &Token,
+    csr: &[u8],
+    who: Applicant,
+    address: &str,
+    connection: Result<(Channel, Proof), Cause>,
+) -> Result<wire::AdmitResponse, Error> {
     let unreachable =
         |error: &dyn std::fmt::Display| not_executed(Reason::UnknownNode, format!("{address}: {error}"));
     let (channel, proof) = connection.map_err(|cause| match cause {
@@ -277,9 +289,7 @@ async fn request_admission(
         token_id: token.id.to_vec().into(),
         proof: trust::prove(&token.secret_hash(), &proof.exporter, csr).to_vec().into(),
         csr: csr.to_vec().into(),
-        who: Some(Applicant::Node(wire::NodeApplicant {
-            me: Some(crate::convert::identity_to_wire(&node.identity())),
-        })),
+        who: Some(who),
     };
 
     let mut client = TrustClient::new(channel);
@@ -293,10 +303,7 @@ async fn request_admission(
             None => unreachable(&refusal.message()),
         }
     });
-    let admitted = admitted?.into_inner();
-
-    crate::security::credentials::admitted(admitted, node.id, token.ca_hash, key)
-        .map_err(|error| unreachable(&error))
+    Ok(admitted?.into_inner())
 }
 
 /// Whether the node at this address presents a certificate issued by this authority.
@@ -305,7 +312,7 @@ pub(super) async fn has_authority(address: &str, ca_hash: [u8; 32]) -> bool {
 }
 
 /// Opens a TLS session without a certificate, to a node whose own was issued by this authority.
-async fn connect(address: &str, ca_hash: [u8; 32]) -> Result<(Channel, Proof), Cause> {
+pub(super) async fn connect(address: &str, ca_hash: [u8; 32]) -> Result<(Channel, Proof), Cause> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Cause::Other(error.to_string()))?;
     let dial = || dial::one_session(endpoint.clone(), trust::pinned_config(ca_hash), trust::joining_name());

@@ -151,9 +151,8 @@ fn cloned_card_error(address: &Address) -> Error {
 fn split_cluster_error(node: &Node, member: &Member, address: &Address) -> Error {
     let message = format!(
         "this board's {} does not know that token, and `cluster recover` has separated it from the cluster at \
-         {address}. To move this board there, save what only its cluster has with `rusty-kv backup DIR`. Then {}",
-        cluster_label(node, member),
-        node.how_to_rejoin()
+         {address}",
+        cluster_label(node, member)
     );
     rejected(Reason::OtherCluster, message)
 }
@@ -165,10 +164,7 @@ fn removed_error(node: &Node, member: &Member) -> Error {
          majority",
         cluster_label(node, member)
     );
-    rejected(
-        Reason::Removed,
-        format!("{message}. Its id cannot be reused. To take it in again {}", node.how_to_rejoin()),
-    )
+    rejected(Reason::Removed, message)
 }
 
 fn no_leader_error(node: &Node, member: &Member, has_peer_answered: bool) -> Error {
@@ -181,10 +177,7 @@ fn no_leader_error(node: &Node, member: &Member, has_peer_answered: bool) -> Err
         format!("this board belongs to {} already, {why}. Start the others", cluster_label(node, member));
     let gone = "if they are gone for good, `sudo rusty-kv cluster recover --accept-loss` goes on with what \
                 this board holds";
-    not_executed(
-        Reason::NoLeader,
-        format!("{message}; {gone}. To leave it and join another cluster {}", node.how_to_rejoin()),
-    )
+    not_executed(Reason::NoLeader, format!("{message}; {gone}"))
 }
 
 /// The cluster's name with the start of its id, as two clusters may have the same name.

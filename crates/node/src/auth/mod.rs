@@ -7,6 +7,7 @@
 //!
 //! Modules:
 //! - Becoming a member: `creation`, perhaps with a `saved_authority`; `joining`, or `membership_check` if repeated.
+//! - Moving to another cluster: `leaving`, which shows a `summary` of both.
 //! - Admitting others: `admission`, with `proof_limiter` and `token_uses`; `local_login` for root.
 //! - Replicated records: `tokens`, `logins`, `last_used` and `cluster_time`, with `trust_state` as a helper.
 //! - Replacing certificates: `renewal` of the node's own, and `rotation` of the authority.
@@ -16,6 +17,7 @@ mod cluster_time;
 mod creation;
 mod joining;
 pub(crate) mod last_used;
+mod leaving;
 mod local_login;
 mod logins;
 mod membership_check;
@@ -23,6 +25,7 @@ mod proof_limiter;
 mod renewal;
 mod rotation;
 mod saved_authority;
+mod summary;
 mod token_uses;
 mod tokens;
 mod trust_state;
@@ -31,6 +34,7 @@ pub use admission::{Admissions, admit, renew};
 pub use cluster_time::advance_cluster_time;
 pub use creation::{create, store_founder_authority};
 pub use joining::join;
+pub use leaving::leave;
 pub use local_login::local_login;
 pub use logins::{
     LOCAL_ID_MAX, list_logins, log_out, parse_logins, record_login, restore_logins, revoke_login, who_am_i,

@@ -1,5 +1,5 @@
 //! Tells tasks that the node stops. It first *leaves*: it still serves, but sends its clients elsewhere. Then
-//! it *stops*. Neither step is ever taken back.
+//! it *stops*. Neither step is ever taken back. Instead of both, it may ask its process to *restart*.
 
 use tokio::sync::watch;
 
@@ -8,6 +8,7 @@ use tokio::sync::watch;
 pub struct Shutdown {
     leaving: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
+    restarting: watch::Sender<bool>,
 }
 
 impl Shutdown {
@@ -31,5 +32,13 @@ impl Shutdown {
     /// Resolves once the node begins to stop.
     pub async fn stopped(&self) {
         let _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
+    }
+
+    pub fn request_restart(&self) {
+        self.restarting.send_replace(true);
+    }
+
+    pub async fn restart_requested(&self) {
+        let _ = self.restarting.subscribe().wait_for(|restarting| *restarting).await;
     }
 }

@@ -4,10 +4,13 @@
 //! remains of a cluster, so they are deleted only when that same cluster, by its id, has a leader that has
 //! supplied its whole state. No quorum ever shrinks for a suspect node, so that state lacks nothing
 //! committed.
+//!
+//! The files of a node that has left another cluster for this one were given up by the owner. They are kept only
+//! while there is space for a second database of their size, so that no picture is evicted for them.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use storage::{DataDir, SpaceReport};
+use storage::DataDir;
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{Node, requests::read_barrier};
@@ -24,11 +27,17 @@ pub async fn free_old_data_when_short(node: Arc<Node>, cluster_id: [u8; 16]) {
         return;
     }
 
-    let is_short =
-        |space: &SpaceReport| space.free_bytes < space.low_mark_bytes.saturating_mul(SHORT_LOW_MARKS);
+    let dir = node.config.data_dir.clone();
+    let left_bytes = spawn_blocking(move || DataDir::bytes_left_behind(&dir, cluster_id)).await;
+    let mut left_bytes = left_bytes.ok().and_then(Result::ok).unwrap_or(0);
+
     while !node.is_stopping() {
-        let is_short = is_short(&node.disk.space.borrow());
-        if is_short && read_barrier(&node).await.is_ok() {
+        let space = *node.disk.space.borrow();
+        let short_bytes = space.low_mark_bytes.saturating_mul(SHORT_LOW_MARKS);
+        if left_bytes > 0 && space.free_bytes < short_bytes.saturating_add(left_bytes) {
+            delete(&node, cluster_id, DataDir::clear_left_behind).await;
+            left_bytes = 0;
+        } else if space.free_bytes < short_bytes && read_barrier(&node).await.is_ok() {
             free_old_data(&node, cluster_id).await;
             return;
         }
@@ -39,8 +48,16 @@ pub async fn free_old_data_when_short(node: Arc<Node>, cluster_id: [u8; 16]) {
 /// Deletes the states and logs that this board's earlier nodes had in this cluster. Returns false if there
 /// were none, or on an error.
 pub(super) async fn free_old_data(node: &Node, cluster_id: [u8; 16]) -> bool {
+    delete(node, cluster_id, DataDir::clear_set_aside).await
+}
+
+async fn delete(
+    node: &Node,
+    cluster_id: [u8; 16],
+    clear: fn(&Path, [u8; 16]) -> Result<bool, storage::Error>,
+) -> bool {
     let dir = node.config.data_dir.clone();
-    match spawn_blocking(move || DataDir::clear_set_aside(&dir, cluster_id)).await {
+    match spawn_blocking(move || clear(&dir, cluster_id)).await {
         Ok(Ok(true)) => {
             log::info!(
                 "deleted the database and the log of this board's earlier node, because the disk needs the space"

@@ -83,6 +83,11 @@ pub(super) fn open(
         set_aside_count += 1;
         let new = NodeId(random()?);
         let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
+        if DataDir::has_left(&aside) {
+            log::info!(files:% = aside.display(), new:% = new; "the board has left its cluster, and waits for `cluster join`");
+            continue;
+        }
+
         let old = suspect.map_or("unknown".to_owned(), |id| id.to_string());
         log::error!(
             message_id = events::DISK_FORGOT, reason = reason.as_str(), files:% = aside.display(),

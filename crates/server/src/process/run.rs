@@ -14,7 +14,12 @@ use node::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{allocator, descriptors, exit::exit, logging, reload::Reloader};
+use super::{
+    allocator, descriptors,
+    exit::{exit, restart},
+    logging,
+    reload::Reloader,
+};
 use crate::wiring;
 
 /// The most threads for blocking file work. None waits for the network. But a slow card may keep one waiting for
@@ -99,6 +104,12 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
                 systemd::reloading();
                 reloader.reload(&node).await;
                 systemd::reloaded();
+            }
+            () = node.restart_requested() => {
+                let error = restart();
+                // A service manager starts the node again after a failure.
+                log::error!(message_id = events::FAILED, error:%; "cannot restart; start the node again");
+                exit(EXIT_FAILURE)
             }
             reason = running.failure() => {
                 log::error!(message_id = events::FAILED; "{reason}");

@@ -11,14 +11,14 @@ use std::{
 
 use raft::{LogId, NodeId};
 
-use super::{ANCHOR, RAFT, SUSPECT, names_in};
+use super::{ANCHOR, RAFT, SUSPECT, names_in, set_aside::LEAVES_FOR};
 use crate::{
     Anchor, AnchorRecord, Error, Formation, Scan, SegmentLog, StateGenerations, StateStore,
     generations::STATE_PREFIX, segment_log::LogRemains,
 };
 
-/// How the file `suspect` begins if the node only lacks entries. Any other text, even a damaged one, means that
-/// its state may differ from that of the other members.
+/// How the file `suspect` begins if the node only lacks entries. Any other text but that of a node that leaves, even
+/// a damaged one, means that its state may differ from that of the other members.
 pub const SUSPECT_FOR_LOST_ENTRIES: &str = "the disk has lost entries";
 
 const PAGE_ITEMS: usize = 4_096;
@@ -61,7 +61,9 @@ impl NodeFiles {
         let anchor = unless_damaged(Anchor::read_from(&dir.join(ANCHOR)))?
             .filter(|anchor| formation.as_ref().is_none_or(|formation| formation.node == anchor.node));
         let has_diverged = match fs::read(dir.join(SUSPECT)) {
-            Ok(reason) => !reason.starts_with(SUSPECT_FOR_LOST_ENTRIES.as_bytes()),
+            Ok(reason) => {
+                ![SUSPECT_FOR_LOST_ENTRIES, LEAVES_FOR].iter().any(|text| reason.starts_with(text.as_bytes()))
+            }
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
 

@@ -1,6 +1,6 @@
-//! Sets aside a node that may have lost data that other nodes rely on.
+//! Sets aside a node that may have lost data that other nodes rely on, or that *leaves* its cluster for another.
 //!
-//! Such a suspect node never starts under its id again. Its log, anchor, states, peer list and credentials are
+//! Such a node never starts under its id again. Its log, anchor, states, peer list and credentials are
 //! set aside, and a new node is created for the same cluster, each step durable before the next:
 //!
 //! 1. `aside.<n>/`, empty;
@@ -8,7 +8,8 @@
 //!    continues where it stopped;
 //! 3. these files of the old node move into `aside.<n>/`;
 //! 4. a new node is created, beginning with step 2 in `data_dir`;
-//! 5. `unverified`: the disk has proven to lose data, so the blobs must be read before they are relied on;
+//! 5. `unverified`: the disk has proven to lose data, so the blobs must be read before they are relied on. A
+//!    node that leaves skips this;
 //! 6. `aside.<n>.unfinished` is removed: from here on the directory belongs to the new node.
 
 use std::{
@@ -30,6 +31,8 @@ const UNFINISHED_SUFFIX: &str = ".unfinished";
 /// The reason given when a start is refused between steps 2 and 6.
 pub(super) const CUT_SHORT: &str =
     "its files were being set aside for a new node, which was cut short and has to be finished";
+/// How the file `suspect` of a node that leaves begins. The id of the cluster that it leaves for follows.
+pub(super) const LEAVES_FOR: &str = "the board leaves its cluster, to join ";
 const LOST_NAME: &str = "the cluster's name is lost with it";
 
 impl DataDir {
@@ -38,27 +41,47 @@ impl DataDir {
         Ok(names_in(path)?.iter().any(|name| name.starts_with(ASIDE_PREFIX)))
     }
 
-    /// Deletes the states and logs that earlier nodes of this cluster have left. The caller must know that the
-    /// cluster has everything that they acknowledged. Returns whether there were any.
+    /// Records durably that the running node in this directory leaves for the cluster `target_id`. Its next start
+    /// sets it aside.
+    pub fn leave_for(path: &Path, target_id: [u8; 16]) -> Result<(), Error> {
+        DataDir::condemn(path, &leaving_reason(target_id))
+    }
+
+    /// Returns whether the node that was set aside in `aside` has left its cluster, and has not lost data.
+    pub fn has_left(aside: &Path) -> bool {
+        fs::read(aside.join(SUSPECT)).is_ok_and(|reason| reason.starts_with(LEAVES_FOR.as_bytes()))
+    }
+
+    /// Returns the size of the states and logs of earlier nodes that have left for this cluster.
+    pub fn bytes_left_behind(path: &Path, cluster_id: [u8; 16]) -> Result<u64, Error> {
+        let mut bytes = 0;
+        for aside in asides_in(path)?.iter().filter(|aside| has_left_for(aside, cluster_id)) {
+            for part in large_parts(aside)? {
+                let files = fs::read_dir(&part).map_err(Error::io("cannot read", &part))?;
+                bytes += files
+                    .flatten()
+                    .filter_map(|file| file.metadata().ok())
+                    .map(|meta| meta.len())
+                    .sum::<u64>();
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Deletes the states and logs of earlier nodes that have left for this cluster, which the owner has given up.
+    pub fn clear_left_behind(path: &Path, cluster_id: [u8; 16]) -> Result<bool, Error> {
+        clear(path, |aside| has_left_for(aside, cluster_id))
+    }
+
+    /// Deletes the states and logs of earlier nodes that were in this cluster, or have left for it. The caller must
+    /// know that the cluster has everything that its own nodes acknowledged. Returns whether there were any.
     pub fn clear_set_aside(path: &Path, cluster_id: [u8; 16]) -> Result<bool, Error> {
-        let mut has_cleared = false;
-        for aside in names_in(path)?.iter().filter(|name| name.starts_with(ASIDE_PREFIX)) {
-            let aside = path.join(aside);
+        clear(path, |aside| {
             // Either the formation record or the anchor may be damaged, so try both.
             let id_in_log = || Some(SegmentLog::formation_in(&aside.join(RAFT)).ok()?.started?.cluster_id);
             let id_in_anchor = || Anchor::open(&aside.join(ANCHOR)).ok()?.read().cluster_id;
-            if id_in_log().or_else(id_in_anchor) != Some(cluster_id) {
-                continue;
-            }
-
-            let states = names_in(&aside)?.into_iter().filter(|name| is_state(OsStr::new(name)));
-            for part in states.chain([RAFT.into()]).map(|name| aside.join(name)).filter(|part| part.is_dir())
-            {
-                fs::remove_dir_all(&part).map_err(Error::io("cannot remove", &part))?;
-                has_cleared = true;
-            }
-        }
-        Ok(has_cleared)
+            id_in_log().or_else(id_in_anchor) == Some(cluster_id) || has_left_for(aside, cluster_id)
+        })
     }
 
     /// Moves the files of this directory's node out of the way, except blobs and reserve, and
@@ -84,12 +107,47 @@ impl DataDir {
         }
         Anchor::create(&path.join(ANCHOR), AnchorRecord::blank(newcomer.node))?;
 
-        durable::replace_file(&path.join(UNVERIFIED), b"")?;
+        if !DataDir::has_left(&aside) {
+            durable::replace_file(&path.join(UNVERIFIED), b"")?;
+        }
         durable::unlink(&unfinished_path(&aside))?;
-        log::warn!(aside:% = aside.display(), node:% = newcomer.node; "a suspect's files are set aside; a \
-                                                                       new node replaces it");
+        log::warn!(aside:% = aside.display(), node:% = newcomer.node; "a node's files are set aside; a new node replaces it");
         Ok(aside)
     }
+}
+
+fn leaving_reason(target_id: [u8; 16]) -> String {
+    format!("{LEAVES_FOR}{:032x}", u128::from_be_bytes(target_id))
+}
+
+fn has_left_for(aside: &Path, cluster_id: [u8; 16]) -> bool {
+    fs::read(aside.join(SUSPECT)).is_ok_and(|reason| reason == leaving_reason(cluster_id).as_bytes())
+}
+
+fn asides_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
+    Ok(names_in(path)?
+        .iter()
+        .filter(|name| name.starts_with(ASIDE_PREFIX))
+        .map(|name| path.join(name))
+        .collect())
+}
+
+/// Returns the directories of the states and of the log in `aside`.
+fn large_parts(aside: &Path) -> Result<Vec<PathBuf>, Error> {
+    let states = names_in(aside)?.into_iter().filter(|name| is_state(OsStr::new(name)));
+    Ok(states.chain([RAFT.into()]).map(|name| aside.join(name)).filter(|part| part.is_dir()).collect())
+}
+
+/// Deletes the states and logs in each `aside.<n>/` that `is_obsolete`. Returns whether there were any.
+fn clear(path: &Path, is_obsolete: impl Fn(&Path) -> bool) -> Result<bool, Error> {
+    let mut has_cleared = false;
+    for aside in asides_in(path)?.iter().filter(|aside| is_obsolete(aside)) {
+        for part in large_parts(aside)? {
+            fs::remove_dir_all(&part).map_err(Error::io("cannot remove", &part))?;
+            has_cleared = true;
+        }
+    }
+    Ok(has_cleared)
 }
 
 /// Returns the directory that a suspect's files are being moved to, and the identity of the node that
@@ -330,6 +388,23 @@ mod tests {
         assert_eq!(has_data(), [false; 2]);
         assert!(DataDir::has_set_aside(&scratch).unwrap(), "the node must still not form a cluster");
         assert!(!DataDir::clear_set_aside(&scratch, [7; 16]).unwrap());
+    }
+
+    #[test]
+    fn a_node_that_leaves_is_cleared_only_for_its_target() {
+        let scratch = used_dir();
+        DataDir::leave_for(&scratch, [8; 16]).unwrap();
+        assert!(open(&scratch, ME).map(drop).unwrap_err().is_amnesia());
+        let aside = DataDir::set_aside(&scratch, NEW).unwrap();
+        assert!(!open(&scratch, ME).unwrap().dir.has_unverified_blobs());
+
+        assert_eq!(DataDir::bytes_left_behind(&scratch, [9; 16]).unwrap(), 0);
+        assert!(!DataDir::clear_left_behind(&scratch, [9; 16]).unwrap());
+        assert!(!DataDir::clear_set_aside(&scratch, [9; 16]).unwrap());
+
+        assert!(DataDir::bytes_left_behind(&scratch, [8; 16]).unwrap() > 0);
+        assert!(DataDir::clear_set_aside(&scratch, [8; 16]).unwrap());
+        assert!(!aside.join(RAFT).exists() && scratch.join(BLOBS).join("x").exists());
     }
 
     #[test]

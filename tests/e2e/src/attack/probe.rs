@@ -132,6 +132,7 @@ pub async fn probe_as_user(kv: &Kv) -> Vec<Probe> {
         ),
         probe("Trust.SaveAuthority", kv.trust().save_authority(v1::SaveAuthorityRequest {}).await),
         probe("Trust.JoinCluster", kv.trust().join_cluster(v1::JoinClusterRequest::default()).await),
+        probe("Trust.LeaveCluster", kv.trust().leave_cluster(v1::LeaveClusterRequest::default()).await),
         probe("Trust.LocalLogin", kv.trust().local_login(v1::RenewRequest { csr: csr.into() }).await),
     ]
 }

@@ -25,6 +25,7 @@ mod ports;
 mod quick_start;
 mod reads;
 mod recovery;
+mod rejoin;
 mod relay;
 mod settings;
 mod shutdown;

@@ -52,7 +52,7 @@ fn one_board_gives_the_pictures_back() {
         stop(&mut cluster, &page);
         board.run("cd /var/lib/rusty-kv; truncate -s 0 papers.toml raft/*");
         recover(&mut cluster, &board, &pictures).await;
-        assert!(board.run("rusty-kv token new").contains("rkv1"), "the cluster is still closed");
+        assert!(board.follow("rusty-kv token new").contains("rkv1"), "the cluster is still closed");
         page.assert_all_used_but(&["systemctl status"]);
     });
 }

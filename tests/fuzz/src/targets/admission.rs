@@ -72,7 +72,14 @@ fn scripted_response(mut script: Script<'_>) -> wire::AdmitResponse {
     let addresses =
         (0..script.below(20)).map(|_| String::from_utf8_lossy(script.bytes()).into_owned()).collect();
     let cluster_name = String::from_utf8_lossy(script.bytes()).into_owned();
-    wire::AdmitResponse { certificate: Some(certificate), cluster_id, cluster_name, addresses, formed_id }
+    wire::AdmitResponse {
+        certificate: Some(certificate),
+        cluster_id,
+        cluster_name,
+        addresses,
+        formed_id,
+        ..Default::default()
+    }
 }
 
 /// Handles the response both as a joining node and as a client that logs in.

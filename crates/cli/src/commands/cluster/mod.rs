@@ -2,7 +2,9 @@
 //! and reach its node through the local socket.
 
 mod duplicate_name;
+mod leave;
 mod next_steps;
+mod node_call;
 pub mod recover;
 mod set;
 
@@ -15,8 +17,8 @@ use proto::v1;
 use proto::v1::logins_client::LoginsClient;
 use proto::v1::trust_client::TrustClient;
 use serde_json::json;
-use tokio::time::timeout;
 
+use self::node_call::{JOIN_TIMEOUT, with_timeout};
 use self::recover::Recover;
 use self::set::SetCluster;
 use crate::{
@@ -30,8 +32,6 @@ use crate::{
 use backup::authority;
 use client::{ClusterId, Error, Kind, admission, matches_cluster};
 
-/// Time to find a member, and for an election or a membership change in progress.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Subcommand)]
@@ -68,6 +68,10 @@ pub struct JoinCluster {
     /// The token that `rusty-kv cluster create` or `rusty-kv token new` printed, or - to read it from stdin,
     /// to keep it out of the process list; members are found by mDNS, or at --addr
     pub token: String,
+    /// If this board belongs to another cluster, leave that without being asked for its name; what only this board
+    /// has is erased
+    #[arg(short, long, value_name = "NAME")]
+    pub yes: Option<String>,
     /// The node's own socket [default: the one of its service]
     #[arg(long, value_name = "PATH", env = "RUSTY_KV_SOCKET")]
     pub socket: Option<PathBuf>,
@@ -162,7 +166,13 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     let mut node = TrustClient::new(connect_local_node(&socket, settings).await?);
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
-    let response = with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await?;
+    let response = match with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request.clone())).await {
+        Err(refusal) if leave::may_help(&refusal) => {
+            let departure = leave::Departure { socket: &socket, request, confirmation: args.yes, refusal };
+            departure.leave_and_join(settings, console).await?
+        }
+        response => response?,
+    };
 
     let id = ClusterId::from_wire(&response.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     let result = if response.joined { "done" } else { "unchanged" };
@@ -208,18 +218,4 @@ async fn connect_local_node(path: &Path, settings: &Settings) -> Result<Channel,
         "the node of this board belongs to cluster \"{name}\", not to \"{wanted}\"; nothing was changed"
     );
     Err(Error::new(Kind::Usage, message, next))
-}
-
-/// Waits for the node's answer for as long as `--timeout` says, or else for `default`.
-async fn with_timeout<T>(
-    settings: &Settings,
-    default: Duration,
-    answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-) -> Result<T, Error> {
-    let time_limit = settings.timeout.unwrap_or(default);
-    match timeout(time_limit, answer).await {
-        Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) => Err(admission::refused(&status)),
-        Err(_) => Err(Error::new(Kind::NotExecuted, "no answer in time", "run the command again to resume")),
-    }
 }

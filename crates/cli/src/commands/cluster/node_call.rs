@@ -1,0 +1,25 @@
+//! Bounds a call to this board's node.
+
+use std::time::Duration;
+
+use client::{Error, Kind, admission};
+use tokio::time::timeout;
+
+use crate::settings::Settings;
+
+/// Time to find a member, and for an election or a membership change in progress.
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Waits for the node's answer for as long as `--timeout` says, or else for `default`.
+pub async fn with_timeout<T>(
+    settings: &Settings,
+    default: Duration,
+    answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+) -> Result<T, Error> {
+    let time_limit = settings.timeout.unwrap_or(default);
+    match timeout(time_limit, answer).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => Err(admission::refused(&status)),
+        Err(_) => Err(Error::new(Kind::NotExecuted, "no answer in time", "run the command again to resume")),
+    }
+}
