@@ -166,6 +166,16 @@ fn an_unknown_reach_is_never_taken_for_enough() {
 }
 
 #[test]
+fn a_node_that_is_behind_is_named_for_the_values_that_it_may_have() {
+    let (user, survivor) = (User::new("lacking"), survivor());
+    let description = create_data_dir(&user, 43, "127.0.0.1:1")
+        .replace("reach_index = 43", "reach_index = 43\nrecovery_lost_values = 2");
+    let program = install_with_description(&user, &description);
+    let (_, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
+    assert!(stderr.contains("may have the values that this one lacks: pi1\n"), "{stderr}");
+}
+
+#[test]
 fn a_member_that_turns_us_away_blocks_but_a_blank_card_does_not() {
     let (user, other) = (User::new("away"), another_cluster("attic"));
     let program = install_with_description(&user, &create_data_dir(&user, 42, &other.addr));

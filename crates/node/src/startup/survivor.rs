@@ -5,6 +5,7 @@
 //! credentials signs new ones for itself, and all logins stay valid.
 
 use std::{
+    collections::BTreeSet,
     error::Error,
     path::{Path, PathBuf},
 };
@@ -12,7 +13,7 @@ use std::{
 use config::Config;
 use raft::{Entry, LogId, NodeId, Payload};
 use replica::{
-    Command, Operation,
+    Command, NewData, Operation, Value,
     state::{self, Trust, TrustChange},
 };
 use storage::{BlobHash, DataDir, DatabaseCheck, Examination, RecoveryRequest};
@@ -29,7 +30,7 @@ const PEERS_FILE: &str = "peers.toml";
 /// A stopped node from which a cluster may be recovered. Its data directory is locked.
 pub struct Survivor<'a> {
     pub data: Examination,
-    /// How many values of its database are damaged or lack their blob; 0 unless all records were read.
+    /// How many values of its database and log are damaged or lack their blob; 0 unless all records were read.
     pub lost_values: u64,
     /// Why no node could run on the kept database, although that opens.
     state_error: Option<String>,
@@ -80,7 +81,17 @@ impl<'a> Survivor<'a> {
                  names their keys."
             ));
         }
-        let lost_values = lost_blobs + data.damaged_values();
+
+        let lost_in_log =
+            if check == DatabaseCheck::AllRecords { count_lost_blobs_in_log(&data)? } else { 0 };
+        if lost_in_log > 0 {
+            // Only applying the log would show whether a later entry has deleted the key.
+            data.findings.push(format!(
+                "Lost: up to {lost_in_log} large files of the latest writes, which are missing or damaged in \
+                 blobs/. Afterwards, `rusty-kv scrub` names their keys."
+            ));
+        }
+        let lost_values = lost_blobs + lost_in_log + data.damaged_values();
         Ok(Survivor { data, lost_values, state_error, config, generations, credentials })
     }
 
@@ -165,6 +176,28 @@ fn check_state(data: &Examination, check: DatabaseCheck) -> Result<u64, replica:
         }
     }
     Ok(lost_blobs as u64)
+}
+
+/// Returns how many blobs the disk lacks that only the kept log entries refer to. After a power cut, the newest
+/// files are not in the database yet.
+fn count_lost_blobs_in_log(data: &Examination) -> Result<u64, storage::Error> {
+    let mut lost = BTreeSet::new();
+    data.read_entries(|entry| {
+        let Payload::Command(bytes) = &entry.payload else { return };
+        if let Ok(command) = Command::decode(bytes)
+            && let NewData::Value { value: Value::Blob { hash, size }, .. } | NewData::Part { hash, size, .. } =
+                command.spec().new_data
+            && data.lacks_blob(&BlobHash(hash), size)
+        {
+            lost.insert(hash);
+        }
+    })?;
+
+    // `check_state` has counted the blobs of the database.
+    if let Some(state) = data.kept_state() {
+        lost.retain(|hash| !state::refers_to(state, hash).unwrap_or(false));
+    }
+    Ok(lost.len() as u64)
 }
 
 fn find_credentials(data_dir: &Path, data: &Examination) -> Result<StoredCredentials, storage::Error> {

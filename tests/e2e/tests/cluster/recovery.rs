@@ -251,6 +251,26 @@ async fn majority_is_found_at_the_configured_peers() {
     assert!(refusal.contains("has a leader"), "{refusal}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn missing_file_of_the_latest_write_is_named() {
+    let mut cluster = Cluster::new("recover-latest", 1, Discovery::Alone);
+    cluster.start();
+    cluster.settled().await;
+    let picture = cluster.path().join("picture");
+    fs::write(&picture, vec![7; BLOB_BYTES]).unwrap();
+    cluster.cli(&["upload", "newest", picture.to_str().unwrap()], 0);
+    cluster.nodes[0].kill();
+
+    // With a wrong name, the command only reports.
+    let node = &cluster.nodes[0];
+    let report = || expect_exit(&recover_with(&cluster, node, &node.address(), "wrong"), 2);
+    assert!(!report().contains("Lost:"));
+    fs::remove_file(node.blob_file(&client::hash_of(fs::File::open(picture).unwrap()).unwrap())).unwrap();
+    let report = report();
+    assert!(report.contains("1 large files") && report.matches("Lost:").count() == 1, "{report}");
+}
+
 fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {
     work(path);
     for entry in fs::read_dir(path).into_iter().flatten() {

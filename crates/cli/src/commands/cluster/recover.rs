@@ -300,6 +300,11 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
     } else if any_answers && own.lost_values == 0 && unknown_reach_error(nodes, own).is_none() {
         text += &format!("No reachable node holds more than the one of this machine ({}).\n", own.reach);
     }
+    if any_answers && own.lost_values > 0 {
+        let answering = nodes.iter().filter(|node| matches!(node.extent, DataExtent::Answers(_)));
+        let labels: Vec<String> = answering.map(|node| clean(&node.label)).collect();
+        text += &format!("These nodes may have the values that this one lacks: {}\n", labels.join(", "));
+    }
     if own.reach == Reach::Unknown && !own.why_unknown.is_empty() {
         text += &format!("The data of this machine's node cannot be read: {}\n", clean(&own.why_unknown));
     }
