@@ -277,16 +277,7 @@ impl<'a> MembershipChange<'a> {
     /// Returns a warning that the SD card of a leaving member holds the authority's key, which is enough to
     /// admit others. `None` in an open cluster.
     fn card_warning(&self, node_id: u64) -> Option<String> {
-        let card =
-            format!("the card of {} still holds the key of the cluster's authority", self.label(node_id));
-        self.view.closed.then(|| {
-            format!(
-                "{card}, so erase it\n  \
-                 if it is lost: `{program} ca rotate`, at once `{program} ca rotate --finish`,\n  \
-                 and then `{program} ca rotate --https`",
-                program = program()
-            )
-        })
+        self.view.closed.then(|| card_advice(&self.label(node_id)))
     }
 
     /// Requests the change, waits for `goal` unless `--no-wait` is given, and prints the result. `change` is
@@ -443,9 +434,33 @@ fn disk_too_small_error(message: String) -> Error {
     Error::new(Kind::NotExecuted, message, next)
 }
 
+/// Says what to do with the card of the former member `label`. After a loss of data, a new node runs on the same
+/// card, and only the owner knows whether the card was swapped.
+fn card_advice(label: &str) -> String {
+    format!(
+        "if {label} leaves a card that no member uses now, erase that one: it holds the key of the cluster's \
+         authority\n  \
+         if it is lost: `{program} ca rotate`, at once `{program} ca rotate --finish`,\n  \
+         and then `{program} ca rotate --https`",
+        program = program()
+    )
+}
+
 fn superseded_error(label: &str) -> Error {
     let message = format!(
         "the change of {label} was accepted, but the leader does not show it: another change superseded it"
     );
     Error::new(Kind::NotExecuted, message, "look at `rusty-kv member list`, then try again")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_card_in_use_is_not_to_be_erased() {
+        assert!(
+            card_advice("pi3").starts_with("if pi3 leaves a card that no member uses now, erase that one")
+        );
+    }
 }
