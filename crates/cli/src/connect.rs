@@ -5,7 +5,12 @@ use std::time::{Duration, Instant};
 use client::{AddressCache, Client, Error, Login, Logins, Targets, admission, find, matches_cluster};
 use proto::v1::Reason;
 
-use crate::{local_node::socket, refusal::record_local_login, settings::Settings};
+use crate::{
+    local_node::socket,
+    refusal::record_local_login,
+    settings::Settings,
+    terminal::{console::Console, prompt, text::clean},
+};
 
 const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -125,6 +130,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
         }
     }
 
+    let is_login_in_reach = options.login.is_some();
     // With a login, the client talks only to nodes that prove their identity, even while none of the login's
     // clusters is in reach: anybody could run the open cluster that is found instead.
     options.login = options.login.or(fallback_login);
@@ -133,5 +139,28 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
     let targets = peers.map_or(Targets::Find, Targets::Given);
     let mut client = Client::connect(targets, options).await?;
     client.options.timeout = time_left(settings, started);
+
+    if settings.changes_data
+        && candidate_ids.len() > 1
+        && (is_login_in_reach || client.cluster().is_some())
+        && let Some(login) = &client.options.login
+    {
+        announce_choice(login, settings);
+    }
     Ok(client)
+}
+
+/// Names the chosen cluster on stderr, and in all later questions. A command that connects again repeats that
+/// only if the cluster is another one.
+fn announce_choice(login: &Login, settings: &Settings) {
+    let label = cluster_label(login);
+    if prompt::replace_cluster(label.clone()).as_ref() != Some(&label) {
+        Console::new(settings.output, settings.quiet).message(&format!("using {label}"));
+    }
+}
+
+/// Names a login's cluster, as in `cluster "home" (0a1b2c3d)`. Many clusters have the default name, so the id is
+/// needed too.
+pub fn cluster_label(login: &Login) -> String {
+    format!("cluster \"{}\" ({})", clean(&login.cluster_name), login.cluster_id.short())
 }

@@ -76,7 +76,7 @@ use proto::v1::Reason;
 use transfer::bucket_rules;
 
 pub use commands::parsing::{command, completion_script};
-use commands::{Verb, doctor::Doctor, ends_itself, lock, parsing, run};
+use commands::{Verb, changes_data, doctor::Doctor, ends_itself, lock, parsing, run};
 use interrupt::interrupted;
 use local_node::socket;
 use refusal::explain_refusal;
@@ -113,7 +113,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         socket::name(path.clone());
     }
     let settings = match Settings::resolve(&args.global) {
-        Ok(settings) => settings,
+        Ok(settings) => Settings { changes_data: changes_data(&args.verb), ..settings },
         Err(error) => {
             return Console::new(args.global.format().unwrap_or_default(), false).fail(&error).code();
         }

@@ -21,6 +21,9 @@ pub struct Settings {
     /// The addresses that the user has given; `None` if the nodes have to be found.
     pub peers: Option<Vec<Peer>>,
     pub cluster: Option<String>,
+    pub given: GivenOptions,
+    /// Whether the command changes data, and so names the cluster that it chooses among several logins.
+    pub changes_data: bool,
     /// The login to use in a closed cluster; `None` for the logins that the user has stored.
     pub login: Option<Login>,
     /// Whether addresses are stored for the next time.
@@ -29,6 +32,13 @@ pub struct Settings {
     pub timeout: Option<Duration>,
     pub output: Format,
     pub quiet: bool,
+}
+
+/// Which options come from the command line or the environment, and not from the user's file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct GivenOptions {
+    pub addr: bool,
+    pub cluster: bool,
 }
 
 /// The contents of the user's `client.toml`. Every key is optional.
@@ -70,6 +80,11 @@ impl Settings {
         Ok(Settings {
             peers: peers.map_err(|bad| usage(bad.to_string()))?,
             cluster: non_empty(&global.cluster).or(file.cluster),
+            given: GivenOptions {
+                addr: non_empty(&global.addr).is_some(),
+                cluster: non_empty(&global.cluster).is_some(),
+            },
+            changes_data: false,
             login: None,
             remember: true,
             timeout: global.timeout.or(timeout),

@@ -185,6 +185,56 @@ pub fn ends_itself(verb: &Verb) -> bool {
     }
 }
 
+/// Returns whether the command changes the keys, the settings or the members of the cluster that it finds.
+pub fn changes_data(verb: &Verb) -> bool {
+    match verb {
+        Verb::Set(_)
+        | Verb::Delete(_)
+        | Verb::Upload(_)
+        | Verb::Sync(_)
+        | Verb::Capture(_)
+        | Verb::Copy(_)
+        | Verb::Move(_)
+        | Verb::Txn(_)
+        | Verb::Lock(_)
+        | Verb::Elect(_)
+        | Verb::Restore(_)
+        | Verb::Powertest(_)
+        | Verb::Benchmark(_) => true,
+        Verb::Trash(command) => !matches!(command, trash::Trash::List(_)),
+        Verb::Camera(command) => !matches!(command, camera::Camera::List),
+        Verb::Notify(command) => !matches!(command, notify::Notify::List),
+        Verb::Bucket(command) => !matches!(command, bucket::Bucket::List),
+        Verb::Key(command) => !matches!(command, key::Key::List),
+        Verb::Member(command) => !matches!(command, member::Member::List),
+        Verb::Token(command) => !matches!(command, token::TokenCommand::Show),
+        Verb::Cluster(command) => matches!(command, cluster::Cluster::Set(_)),
+        Verb::Ca(command) => matches!(command, ca::Ca::Rotate(_)),
+        Verb::Login(args) => matches!(args.command, Some(login::LoginCommand::Revoke { .. })),
+        Verb::Mirror(args) => {
+            !matches!(args.command, Some(mirror::MirrorCommand::List | mirror::MirrorCommand::Check(_)))
+        }
+        Verb::Get(_)
+        | Verb::List(_)
+        | Verb::Download(_)
+        | Verb::Watch(_)
+        | Verb::Backup(_)
+        | Verb::Scrub
+        | Verb::Page(_)
+        | Verb::Status(_)
+        | Verb::Alerts
+        | Verb::Discover
+        | Verb::Doctor(_)
+        | Verb::Wait(_)
+        | Verb::Leader(_)
+        | Verb::Compact(_)
+        | Verb::CanStop(_)
+        | Verb::Logout
+        | Verb::Whoami
+        | Verb::Inspect(_) => false,
+    }
+}
+
 pub async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match verb {
         Verb::Set(args) => set::set(args, settings, console).await,

@@ -10,13 +10,12 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
     args::{Bytes, bytes},
-    bucket_hint,
-    connect::connect,
-    dropouts,
+    bucket_hint, dropouts,
     exclude::{Exclude, Pattern},
     exit::Exit,
     files::{
         conclude, count,
+        folder_cluster::SyncedFolder,
         prune::{DeletionEvidence, Inventory, KeyPruner, SyncHistory},
         report::{TransferAction, TransferReport},
         roots::UploadRoots,
@@ -80,9 +79,11 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     local_path::warn_of_destination(&prefix, console);
     let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
+    let synced =
+        SyncedFolder { folder, prefix: &prefix, exclude, deletes: args.delete, is_dry_run: args.dry_run };
 
     if args.watch {
-        let client = connect_when_available(settings, console).await?.for_transfer();
+        let client = connect_when_available(&synced, settings, console).await?.for_transfer();
         dropouts::wait_out(&client, settings, console);
         let watch = FolderWatch {
             client: &client,
@@ -106,7 +107,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     }
 
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
-    let client = stall_notice::before_bar(console, connect(settings)).await?.for_transfer();
+    let client = stall_notice::before_bar(console, synced.connect(settings, console)).await?.for_transfer();
     dropouts::wait_out(&client, settings, console);
     let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
@@ -184,10 +185,14 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
 }
 
 /// Connects, retrying until the cluster is available: a board may start this before the others are up.
-async fn connect_when_available(settings: &Settings, console: &Console) -> Result<Client, Error> {
+async fn connect_when_available(
+    synced: &SyncedFolder<'_>,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Client, Error> {
     let mut is_reported = false;
     loop {
-        match connect(settings).await {
+        match synced.connect(settings, console).await {
             Err(error) if error.kind == Kind::NotExecuted => {
                 if !std::mem::replace(&mut is_reported, true) {
                     console.warn(&format!("{}; waiting for the cluster", error.message));

@@ -187,6 +187,8 @@ mod tests {
         let settings = Settings {
             peers: None,
             cluster: None,
+            given: Default::default(),
+            changes_data: false,
             login: None,
             remember: false,
             timeout: None,

@@ -4,6 +4,7 @@
 //!
 //! - `walk`: lists local files; `remote_lookup`: finds their keys in the cluster;
 //! - `roots`: checks that the source folders are still in place;
+//! - `folder_cluster`: keeps a synced folder with its cluster;
 //! - `names`: maps keys to paths, and paths to keys;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `source`: reads keys from the cluster, or from this board alone;
@@ -14,6 +15,7 @@
 
 mod by_age;
 pub mod fetch;
+pub mod folder_cluster;
 mod in_flight;
 pub mod prune;
 pub mod remote_lookup;

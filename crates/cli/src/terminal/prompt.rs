@@ -1,12 +1,22 @@
 //! Questions to the user at the terminal.
 
 use std::io::{IsTerminal as _, stdin};
+use std::sync::Mutex;
 
 use client::{Error, Kind};
 
+/// The cluster that the command has chosen among several logins; `None` if there was no choice.
+static CLUSTER: Mutex<Option<String>> = Mutex::new(None);
+
+/// Sets the cluster that `ask_yes_no` names from now on, and returns the previous one.
+pub fn replace_cluster(label: String) -> Option<String> {
+    CLUSTER.lock().unwrap().replace(label)
+}
+
 /// Asks a question, and returns true for `y`, `Y` or `yes`. Any other answer means no.
 pub async fn ask_yes_no(question: &str) -> Result<bool, Error> {
-    let answer = ask_for_line(&format!("{question} [y/N]")).await?;
+    let place = CLUSTER.lock().unwrap().as_ref().map(|cluster| format!("in {cluster}: ")).unwrap_or_default();
+    let answer = ask_for_line(&format!("{place}{question} [y/N]")).await?;
     Ok(matches!(answer.as_str(), "y" | "Y" | "yes"))
 }
 

@@ -3,4 +3,5 @@
 mod exported_login;
 mod long_running;
 mod shares;
+mod two_logins;
 mod unplugged;

@@ -10,8 +10,7 @@ pub use manage::describe_logins;
 use proto::v1::Reason;
 use serde_json::json;
 
-pub use self::args::Login;
-use self::args::LoginCommand;
+pub use self::args::{Login, LoginCommand};
 use crate::{
     connect::connect,
     exit::Exit,

@@ -45,8 +45,7 @@ mod worker;
 
 use serde_json::json;
 
-pub use self::args::Mirror;
-use self::args::MirrorCommand;
+pub use self::args::{Mirror, MirrorCommand};
 use crate::{
     connect::connect,
     exit::Exit,

@@ -28,7 +28,7 @@ use client::home;
 /// Maximum number of folders in one record. Further folders are not known to be ordinary.
 const FOLDERS_MAX: usize = 100_000;
 /// Maximum number of records. Beyond it, the record that has been unchanged for longest is deleted.
-const RECORDS_MAX: usize = 256;
+pub const RECORDS_MAX: usize = 256;
 const HASH_BYTES: usize = 16;
 /// The file beside the records that lists the paths that are never ordinary, as up to [`FOLDERS_MAX`] hashes.
 const MOUNT_POINTS: &str = "mount-points";
@@ -170,7 +170,7 @@ fn hash(parts: &[&[u8]]) -> Hash {
 }
 
 /// Deletes the least recently changed records beyond `RECORDS_MAX`, but never `current`.
-fn forget_oldest(dir: &Path, current: &Path) -> io::Result<()> {
+pub fn forget_oldest(dir: &Path, current: &Path) -> io::Result<()> {
     let mut others: Vec<PathBuf> = fs::read_dir(dir)?
         .flatten()
         .map(|entry| entry.path())

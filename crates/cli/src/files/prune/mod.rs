@@ -43,6 +43,9 @@ use client::{Client, Condition, Deleted, Error, Item, Kind, home};
 pub use decision::DeletionEvidence;
 use decision::{HoldReason, PruneAction, decide};
 pub use inventory::{Inventory, VanishedFiles};
+#[cfg(test)]
+pub use known_folders::RECORDS_MAX;
+pub use known_folders::forget_oldest;
 use local::LocalFolder;
 pub use local::has_files;
 
