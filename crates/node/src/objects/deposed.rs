@@ -1,9 +1,9 @@
-//! Decides whether a node finishes the upload of a direct client after another node has become the leader.
+//! Decides whether a node finishes the upload of a direct client after it has lost the leadership.
 //!
 //! It does, because a long upload may never fit between two elections. But the client can repeat its upload at the
 //! new leader, so it is redirected if this disk is full, or if the upload has stood still for its *patience*: the
 //! time that it had taken before, within bounds. So a picture soon leaves a card that hangs, and a video outlasts
-//! a card's pause.
+//! a card's pause. A node that is cut off from the others knows no leader, and its client has to look for one.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -28,9 +28,9 @@ pub struct DirectUpload {
     pub progress: BlobProgress,
 }
 
-/// Returns how long an upload that began at `began_at` may stand still from now on.
-pub fn patience(began_at: Instant) -> Duration {
-    began_at.elapsed().clamp(PATIENCE_MIN, PATIENCE_MAX)
+/// Returns how long an upload may stand still after it has advanced for `time`.
+pub fn patience(time: Duration) -> Duration {
+    time.clamp(PATIENCE_MIN, PATIENCE_MAX)
 }
 
 /// Returns the redirect to the leader, if that is another node.
@@ -44,7 +44,7 @@ pub fn may_relay(node: &Node) -> bool {
     node.features().level() >= levels::OBJECTS
 }
 
-/// Runs one step of an upload. If that is a `direct` one, fails once another node leads and this one cannot go on.
+/// Runs one step of an upload. If that is a `direct` one, fails once this node neither leads nor can go on.
 ///
 /// The step is boxed because it is large, and would overflow the stack of an unoptimized build.
 pub async fn unless_redirected<T>(
@@ -61,13 +61,17 @@ pub async fn unless_redirected<T>(
 
     let mut status = member(node)?.engine.watch();
     let step_began_at = Instant::now();
-    let patience = patience(began_at);
+    let gives_up_at = || {
+        let moved_at = progress.stalls_at(step_began_at, Duration::ZERO);
+        moved_at + patience(moved_at - began_at)
+    };
     let until_stuck = async {
         // An engine that has stopped does not lead either.
-        while status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await.is_ok() {
-            sleep_until_postponed(|| progress.stalls_at(step_began_at, patience)).await;
-            if let Some(redirect) = redirect(node) {
-                return redirect;
+        while status.wait_for(|status| status.leader != Some(node.id)).await.is_ok() {
+            sleep_until_postponed(gives_up_at).await;
+            let leader = status.borrow().leader;
+            if leader != Some(node.id) {
+                return not_leader(node, leader);
             }
         }
         not_leader(node, None)
@@ -87,13 +91,9 @@ pub async fn unless_redirected<T>(
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn patience_grows_with_the_upload_within_its_bounds() {
-        let began_at = Instant::now();
-        assert_eq!(patience(began_at), PATIENCE_MIN);
-        tokio::time::advance(3 * PATIENCE_MIN).await;
-        assert_eq!(patience(began_at), 3 * PATIENCE_MIN);
-        tokio::time::advance(PATIENCE_MAX).await;
-        assert_eq!(patience(began_at), PATIENCE_MAX);
+    #[test]
+    fn patience_grows_with_the_upload_within_its_bounds() {
+        let times = [Duration::ZERO, 3 * PATIENCE_MIN, 2 * PATIENCE_MAX];
+        assert_eq!(times.map(patience), [PATIENCE_MIN, 3 * PATIENCE_MIN, PATIENCE_MAX]);
     }
 }

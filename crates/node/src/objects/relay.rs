@@ -202,7 +202,7 @@ async fn write_here_or_relay(
         }
     }
 
-    let limit = RelayLimit::Stall(deposed::patience(began_at));
+    let limit = RelayLimit::Stall(deposed::patience(began_at.elapsed()));
     Box::pin(relay(node, proposal, blob, limit)).await.map_err(|error| unknown_outcome.unwrap_or(error))
 }
 

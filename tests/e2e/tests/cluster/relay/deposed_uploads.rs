@@ -5,6 +5,7 @@ use proto::UPLOAD_ID_METADATA;
 use proto::v1::upload_request::{End, Header, Part};
 use proto::v1::uploads_client::UploadsClient;
 use proto::v1::{self, Outcome, Reason, WriteResult};
+use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -129,4 +130,18 @@ async fn full_card_redirects() {
     let is_low = async || nodes[0].status().await.unwrap().room_low;
     eventually(20, "the node has noticed", is_low, |is_low| *is_low).await;
     assert_eq!(upload.finish().await.unwrap_err().reason, Reason::NotLeader);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn node_that_is_cut_off_sends_its_client_away() {
+    let (cluster, nodes) = start(Cluster::new("deposed-cut-off", 3, Discovery::Peers)).await;
+    let upload = RunningUpload::begin(&nodes[0], 1).await;
+    make_leader(&nodes, 1).await;
+
+    cluster.nodes[1..].iter().for_each(|node| node.signal(Signal::STOP));
+    let leader_id = async || nodes[0].status().await.unwrap().leader_id;
+    eventually(30, "it knows no leader", leader_id, |id| *id == 0).await;
+    // Waiting for a quorum would end later than the client's own time limit.
+    assert_eq!(upload.finish().await.unwrap_err().reason, Reason::NoLeader);
 }
