@@ -127,7 +127,7 @@ impl<'a> Attempt<'a> {
             now = Instant::now();
 
             self.limit.excuse(now, wait.record(now, &connection, self.node.in_flight_bytes()));
-            self.pool.dropouts.record_contact(connection.heard_at);
+            self.pool.dropouts.record_contact(connection.moved_after);
             self.pool.excuse_dropout(now, self.limit);
             match wait.verdict(now, &connection, self.limit.deadline()) {
                 Verdict::Stay => {}

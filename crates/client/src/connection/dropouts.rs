@@ -1,6 +1,6 @@
 //! Lets transfers wait for a network that is down, as it is while a router restarts.
 //!
-//! *Contact* is any sign of a machine at one of the addresses, even a refused connection. A *drop-out* is a time
+//! *Contact* is any sign of a machine at one of the addresses, even a connection that a board refuses. A *drop-out* is a time
 //! without contact, after there was some. So boards that refuse or hang are no drop-out, and neither is a cluster
 //! that was never reached. During a drop-out, the clock of a stall limit stands still, if the caller has asked for
 //! that.
@@ -8,9 +8,11 @@
 //! Invariant: a request ends at most `WAIT_MAX` after a drop-out has begun, and also waits no longer than that over
 //! several drop-outs between which it makes no progress.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
+use discovery::Peer;
 use tokio::time::Instant;
 
 use crate::connection::time_limit::TimeLimit;
@@ -27,6 +29,8 @@ pub struct Dropouts {
     /// Tells the user of a drop-out. Requests wait only if this is set.
     notify: OnceLock<Notify>,
     state: Mutex<Contact>,
+    /// The addresses at which a node has answered. Others may lead to this very machine, which always refuses.
+    boards: Mutex<BTreeSet<Peer>>,
 }
 
 #[derive(Default)]
@@ -42,9 +46,20 @@ impl Dropouts {
         self.notify.get_or_init(|| notify);
     }
 
+    pub fn record_board(&self, peer: &Peer) {
+        self.boards.lock().unwrap().insert(peer.clone());
+    }
+
+    /// Records that nothing listens at `peer`.
+    pub fn record_refusal(&self, peer: &Peer, at: Instant) {
+        if self.boards.lock().unwrap().contains(peer) {
+            self.record_contact(at);
+        }
+    }
+
     pub fn record_contact(&self, at: Instant) {
         let mut contact = self.state.lock().unwrap();
-        if Some(at) <= contact.last_at {
+        if Some(at) <= contact.last_at.max(contact.lost_at) {
             return;
         }
 

@@ -73,7 +73,7 @@ async fn connect(
 
     network.connect(ConnectRequest { endpoint, tls, is_identified, on_connect }).await.map_err(|error| {
         if is_refused(&error) {
-            dropouts.record_contact(Instant::now());
+            dropouts.record_refusal(peer, Instant::now());
         }
         let cause = dial::cause(&error);
         dial_error(&cause, cause.to_string())

@@ -48,6 +48,8 @@ pub struct Liveness {
     /// When life was last noticed, and when last on this very connection.
     pub heard_at: Instant,
     heard_here_at: Instant,
+    /// A time after which bytes have moved. Those of an idle connection may be much older than their sample.
+    pub moved_after: Instant,
     /// Whether the connection takes no new calls.
     pub is_draining: bool,
     /// When a request last waited on the connection.
@@ -105,6 +107,7 @@ impl Liveness {
             moved_bytes: 0,
             heard_at: now,
             heard_here_at: now,
+            moved_after: now,
             is_draining: false,
             awaited_at: now,
             inquiry: None,
@@ -122,7 +125,7 @@ impl Liveness {
 
     pub fn record(&mut self, now: Instant, counts: ByteCounts) {
         let last = std::mem::replace(&mut self.counts, counts);
-        self.sampled_at = now;
+        let last_sampled_at = std::mem::replace(&mut self.sampled_at, now);
 
         let read_bytes = counts.read.saturating_sub(last.read);
         let backlog_bytes = counts.acknowledged.min(last.written).saturating_sub(last.acknowledged);
@@ -131,6 +134,7 @@ impl Liveness {
             self.moved_bytes += read_bytes + backlog_bytes;
         }
         if has_moved || read_bytes > 0 {
+            self.moved_after = last_sampled_at;
             self.record_life(now);
         }
     }

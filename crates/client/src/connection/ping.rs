@@ -66,7 +66,10 @@ pub async fn upload_progress(
     };
 
     match answer {
-        Some(_) => node.record_answer_elsewhere(),
+        Some(_) => {
+            pool.dropouts.record_contact(Instant::now());
+            node.record_answer_elsewhere();
+        }
         None => {
             newest.record_draining();
             pool.disconnect(&newest);

@@ -317,6 +317,7 @@ impl Pool {
     /// one is dialled again each time.
     fn keep(&self, node: &Arc<Node>) {
         if node.cluster().is_some() {
+            self.dropouts.record_board(&node.peer);
             self.cache_addresses(&node.peer, &node.identity);
             self.slot(&node.peer, node.lane, |slot| slot.open = Some(node.clone()));
         }

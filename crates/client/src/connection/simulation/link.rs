@@ -119,7 +119,7 @@ impl Network for Arc<Link> {
     fn connect(&self, request: ConnectRequest) -> Connecting {
         let ConnectRequest { endpoint, is_identified, on_connect, .. } = request;
         let address = endpoint.uri().authority().unwrap().as_str();
-        let board = (0..BOARDS).find(|board| address_of(*board) == address).unwrap();
+        let board = (0..BOARDS).find(|board| address_of(*board) == address);
         let link = self.clone();
         let meter = Meter::default();
         let socket_meter = meter.clone();
@@ -131,7 +131,8 @@ impl Network for Arc<Link> {
                 if has_ended {
                     return Err(io::Error::new(io::ErrorKind::ConnectionAborted, dial::ENDED));
                 }
-                let socket = link.open(board).await?;
+                // Any other address is one of the client's own machine.
+                let socket = link.open(board.ok_or(io::ErrorKind::ConnectionRefused)?).await?;
                 on_connect();
                 *meter.0.lock().unwrap() = Arc::downgrade(&socket.connection);
                 Ok(TokioIo::new(socket))

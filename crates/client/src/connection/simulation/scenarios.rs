@@ -165,16 +165,22 @@ async fn a_dropout_ends_a_transfer_at_its_limit() {
     let world = World::new(0);
     assert_about(time_to_fail(&world, world.link.drop_out(2 * WAIT_MAX)).await.1, STALL);
 
+    // Neither old bytes on an idle connection nor a refusal of this machine are a contact.
     let world = World::new(0);
     wait_out_dropouts(&world);
+    world.client.pool.routes(|routes| routes.promote(&"localhost:1".parse().unwrap()));
+    world.client.survey(seconds(5)).await;
+    world.client.survey(seconds(5)).await;
     let (error, time) = time_to_fail(&world, world.link.drop_out(2 * WAIT_MAX)).await;
     assert_about(time, WAIT_MAX);
-    assert!(error.kind == Kind::NotExecuted && error.message.ends_with(" s: pi0:1, pi1:1, pi2:1"), "{error}");
+    assert!(error.kind == Kind::NotExecuted && error.message.contains("pi0:1, pi1:1, pi2:1"), "{error}");
 
-    // The next file does not wait all over again.
-    let began_at = Instant::now();
-    world.upload("next", VIDEO_BYTES).await.unwrap_err();
-    assert_about(began_at.elapsed(), STALL);
+    // The next files do not wait all over again, whichever connection they try.
+    for _ in 0..3 {
+        let began_at = Instant::now();
+        world.upload("next", VIDEO_BYTES).await.unwrap_err();
+        assert_about(began_at.elapsed(), STALL);
+    }
 }
 
 #[tokio::test(start_paused = true)]
