@@ -239,9 +239,11 @@ async fn majority_is_found_at_the_configured_peers() {
     cluster.converged().await;
     let leader = cluster.settled().await;
     let stopped = cluster.followers(leader)[0];
+    let peers_file = cluster.nodes[stopped].data_dir().join("peers.toml");
+    e2e::eventually(30, "the addresses are saved", async || peers_file.exists(), |exists| *exists).await;
     cluster.nodes[stopped].stop(Signal::TERM);
     let data_dir = cluster.nodes[stopped].data_dir();
-    fs::remove_file(data_dir.join("peers.toml")).unwrap();
+    fs::remove_file(peers_file).unwrap();
 
     let args = ["cluster", "recover", "--accept-loss", "--yes", cluster.name()];
     let mut recover = client_command(cluster.path(), &args);

@@ -174,6 +174,7 @@ pub fn admissions() {
         cluster_name: "home".into(),
         addresses: vec!["pi1.local:50051".into(), "10.0.0.1:7".into()],
         formed_id: CLUSTER.to_vec().into(),
+        ..Default::default()
     };
     put("admission", "node_answered", &message(1, answer("node", 1_800_000_000).encode_to_vec()));
     put("admission", "client_answered", &message(1, answer("client", 1_800_000_000).encode_to_vec()));
