@@ -47,8 +47,9 @@ const FORMATS: [(&str, Kind, Option<&str>); 38] = [
 
 /// Folders in which other programs keep thumbnails and resource forks.
 const SIDECAR_FOLDERS: [&str; 5] = [".thumbnails", ".@__thumb", ".AppleDouble", "@eaDir", "__MACOSX"];
-/// Folders in which macOS, Linux desktops and Windows keep the files that were deleted on a card.
-const TRASH_FOLDERS: [&str; 3] = [".Trashes", ".Trash", "$RECYCLE.BIN"];
+/// Folders in which macOS, Linux desktops, Windows, Synology, QNAP, Syncthing and digiKam keep deleted files.
+const TRASH_FOLDERS: [&str; 7] =
+    [".Trashes", ".Trash", "$RECYCLE.BIN", "#recycle", "@Recycle", ".stversions", ".dtrash"];
 /// The media type that curl gives by default to everything that it sends with `-d` or `--data-binary`.
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// The type of a file about which nothing is known.

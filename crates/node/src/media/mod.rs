@@ -147,6 +147,10 @@ mod tests {
             "a/.Trash/1.jpg",
             "a/.Trash-1000/files/1.jpg",
             "a/$RECYCLE.BIN/1.jpg",
+            "a/#recycle/trip/1.jpg",
+            "a/@Recycle/1.jpg",
+            "a/.stversions/1~20261220-093812.jpg",
+            "a/.dtrash/files/1.jpg",
             "a/DCIM/.trashed-17-1.jpg",
         ] {
             assert_eq!(kind(key, None, b"GIF89a"), None, "{key}");
