@@ -1,4 +1,5 @@
-//! Locates the EXIF data of HEIF and WebP files. It may be anywhere, and a bounded number of reads finds it.
+//! Locates the EXIF data of HEIF, WebP, CR3 and RAF files. It may be anywhere, and a bounded number of reads
+//! finds it.
 //!
 //! A HEIF file consists of nested *boxes*. Its tiles and its EXIF data are *items*, which two tables
 //! describe: the box `iinf` has the type of each item, and `iloc` its byte ranges, or *extents*.
@@ -13,6 +14,28 @@ pub const TABLE_MAX_BYTES: usize = 64 << 10;
 // HEIF's construction methods: an item's offset counts from the start of the file, or of the box `idat`.
 const IN_FILE: u64 = 0;
 const IN_IDAT: u64 = 1;
+
+/// Identifies the box `uuid` that holds a CR3 file's metadata.
+const CANON_UUID: [u8; 16] = 0x85c0b687_820f_11e0_8111_f4ce462b6a48_u128.to_be_bytes();
+/// Where the header of a RAF file has the offset and the length of its preview.
+const RAF_PREVIEW_FIELDS_AT: u64 = 84;
+
+/// Returns the byte range of the TIFF data whose first directory has a CR3 file's times.
+pub(super) fn in_cr3(read: Read<'_>) -> Option<Range<u64>> {
+    let (_, canon) =
+        boxes(read, find(read, WHOLE_FILE, b"moov")?).take(BOXES_MAX).find(|(kind, contents)| {
+            kind == b"uuid" && beginning(read, contents.clone(), CANON_UUID.len()) == CANON_UUID
+        })?;
+    find(read, skip(canon, CANON_UUID.len() as u64), b"CMT2")
+}
+
+/// Returns the byte range of a RAF file's preview, which is a JPEG with the picture's EXIF data.
+pub(super) fn preview_in_raf(read: Read<'_>) -> Option<Range<u64>> {
+    let header = read(RAF_PREVIEW_FIELDS_AT, 8);
+    let mut fields = Fields(&header);
+    let offset = fields.number(4)?;
+    Some(offset..offset + fields.number(4)?)
+}
 
 /// Returns the byte range of the body of a WebP file's EXIF chunk, if that is among the first `BOXES_MAX`.
 pub(super) fn in_webp(read: Read<'_>) -> Option<Range<u64>> {

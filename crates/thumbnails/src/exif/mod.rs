@@ -28,7 +28,7 @@ const TYPE_ASCII: u16 = 2;
 const TYPE_SHORT: u16 = 3;
 
 /// Returns when a picture was taken, by the camera's clock and in its time zone, or `None` if no valid time
-/// is found. Reads JPEG, PNG, WebP, HEIF, AVIF and TIFF, which most raw formats are based on.
+/// is found. Reads JPEG, PNG, WebP, HEIF, AVIF, CR3, RAF and TIFF, which the other raw formats are based on.
 pub fn taken(file: &[u8]) -> Option<PrimitiveDateTime> {
     is_supported(file).then(|| read_taken(&reader(file)))?
 }
@@ -45,6 +45,17 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
         Format::Jpeg => time_in(Tiff::new(of_jpeg(&start)?)?),
         Format::Png => time_in(tiff_after(&start, b"eXIf")?),
         Format::Tiff => time_in(Tiff::new(&start)?),
+        // Panasonic repeats the EXIF data in a preview near the start, wherever the file's own directory is.
+        Format::Rw2 => time_in(Tiff::new(&start)?).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?)),
+        Format::Cr3 => {
+            let exif = beginning(read, location::in_cr3(read)?, BEGINNING_BYTES);
+            let tiff = Tiff::new(&exif)?;
+            time_in_directory(&tiff, tiff.long(4)?)
+        }
+        Format::Raf => {
+            let preview = beginning(read, location::preview_in_raf(read)?, BEGINNING_BYTES);
+            time_in(Tiff::new(of_jpeg(&preview)?)?)
+        }
         Format::Webp => time_at(location::in_webp(read)?),
         // Fall back to searching for the label: the tables may be damaged, or in a later part of an upload.
         Format::Heif => {
@@ -53,9 +64,14 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
     }
 }
 
-/// Returns the first valid time among the `TIME_TAGS`.
+/// Returns the time in the `EXIF_DIRECTORY` that the first directory points to.
 fn time_in(tiff: Tiff<'_>) -> Option<PrimitiveDateTime> {
     let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
+    time_in_directory(&tiff, directory)
+}
+
+/// Returns the first valid time among the `TIME_TAGS` of the directory at this offset.
+fn time_in_directory(tiff: &Tiff<'_>, directory: usize) -> Option<PrimitiveDateTime> {
     TIME_TAGS.into_iter().find_map(|tag| {
         let (_, value) = tiff.entry(directory, tag).filter(|(kind, _)| *kind == TYPE_ASCII)?;
         parse_time(tiff.data.get(tiff.long(value)?..)?)
@@ -69,7 +85,7 @@ pub fn is_supported(beginning: &[u8]) -> bool {
 
 /// Whether a file that begins with these bytes may have its time beyond [`BEGINNING_BYTES`].
 pub fn may_be_anywhere(beginning: &[u8]) -> bool {
-    matches!(Format::of(beginning), Some(Format::Webp | Format::Heif))
+    matches!(Format::of(beginning), Some(Format::Webp | Format::Heif | Format::Cr3 | Format::Raf))
 }
 
 /// Returns the value of the orientation tag, without checking its range.
@@ -85,6 +101,12 @@ enum Format {
     Tiff,
     Webp,
     Heif,
+    /// Canon's raw format, which consists of boxes like HEIF.
+    Cr3,
+    /// Fujifilm's raw format.
+    Raf,
+    /// Panasonic's raw format, a variant of TIFF.
+    Rw2,
 }
 
 impl Format {
@@ -93,7 +115,10 @@ impl Format {
         match beginning {
             [0xFF, 0xD8, 0xFF, ..] => Some(Format::Jpeg),
             [0x89, b'P', b'N', b'G', ..] => Some(Format::Png),
-            [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(Format::Tiff),
+            [b'I', b'I', b'U', 0, ..] => Some(Format::Rw2),
+            [b'I', b'I', ..] | [b'M', b'M', ..] => Tiff::new(beginning).map(|_| Format::Tiff),
+            [b'F', b'U', b'J', b'I', b'F', b'I', b'L', b'M', ..] => Some(Format::Raf),
+            [_, _, _, _, b'f', b't', b'y', b'p', b'c', b'r', b'x', b' ', ..] => Some(Format::Cr3),
             [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(Format::Webp),
             [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] if HEIF_BRANDS.contains(&brand.get(..4)?) => {
                 Some(Format::Heif)
@@ -132,9 +157,10 @@ struct Tiff<'a> {
 
 impl Tiff<'_> {
     fn new(data: &[u8]) -> Option<Tiff<'_>> {
+        // After the byte order, Olympus (ORF) and Panasonic (RW2) have their own marks in place of TIFF's `*`.
         let is_little_endian = match data.get(..4)? {
-            b"II*\0" => true,
-            b"MM\0*" => false,
+            b"II*\0" | b"IIRO" | b"IIRS" | b"IIU\0" => true,
+            b"MM\0*" | b"MMOR" => false,
             _ => return None,
         };
         Some(Tiff { data, is_little_endian })

@@ -2,7 +2,7 @@
 
 use crate::painter::Picture;
 use rules::media_container::BOXES_MAX;
-use thumbnails::exif::{BEGINNING_BYTES, TABLE_MAX_BYTES, is_supported, taken};
+use thumbnails::exif::{BEGINNING_BYTES, TABLE_MAX_BYTES, is_supported, may_be_anywhere, taken};
 use time::macros::datetime;
 
 const ORIGINAL: u16 = 0x9003;
@@ -89,8 +89,27 @@ fn webp(exif: &[u8], chunks: usize) -> Vec<u8> {
     [b"RIFF....WEBP", &chunk.repeat(chunks)[..], b"EXIF", &(exif.len() as u32).to_le_bytes(), exif].concat()
 }
 
+/// Builds a CR3 file from the result of [`tiff`]. Canon's box follows `others` boxes of the same type.
+fn cr3(exif: &[u8], others: usize) -> Vec<u8> {
+    // The header takes the offset from the first directory's entry, and so points at the EXIF directory.
+    let times = [&exif[..4], &exif[18..22], &exif[8..]].concat();
+    let uuid = 0x85c0b687_820f_11e0_8111_f4ce462b6a48_u128.to_be_bytes();
+    let canon = [&uuid[..], &boxed(b"CMT1", &tiff(&[], true)), &boxed(b"CMT2", &times)].concat();
+    let movie = [boxed(b"uuid", &[7; 20]).repeat(others), boxed(b"uuid", &canon)].concat();
+    [boxed(b"ftyp", b"crx \0\0\0\x01crx isom"), boxed(b"moov", &movie)].concat()
+}
+
+/// Builds a RAF file with this JPEG at `offset`.
+fn raf(preview: &[u8], offset: usize) -> Vec<u8> {
+    let mut file = b"FUJIFILMCCD-RAW 0201".to_vec();
+    file.resize(84, 0);
+    file.extend([offset, preview.len()].into_iter().flat_map(|number| (number as u32).to_be_bytes()));
+    file.resize(offset, 0);
+    [&file, preview].concat()
+}
+
 /// Wraps the EXIF data in each supported container.
-fn files(exif: Vec<u8>) -> [Vec<u8>; 7] {
+fn files(exif: Vec<u8>) -> [Vec<u8>; 10] {
     let without_tables = [b"\0\0\0\x18ftypheic....infeExif\0\0....\0\0\0\x06Exif\0\0", &exif[..]].concat();
     let picture = Picture { exif: exif.clone(), ..Picture::of_size(16, 16) };
     [
@@ -100,6 +119,10 @@ fn files(exif: Vec<u8>) -> [Vec<u8>; 7] {
         heif(&exif, 1, 0, Items::After),
         heif(&exif, 1, 2, Items::Inside),
         webp(&exif, 1),
+        cr3(&exif, 1),
+        raf(&picture.jpeg(), 148),
+        // An RW2 file whose own directory is out of reach.
+        [b"IIU\0\0\0\x10\0", &picture.jpeg()[..]].concat(),
         exif,
     ]
 }
@@ -115,6 +138,24 @@ fn time_is_found_in_each_format() {
 
     assert_eq!(taken(&Picture::of_size(16, 16).jpeg()), None);
     assert!(!is_supported(b"\0\0\0\x20ftypisom"));
+}
+
+#[test]
+fn olympus_and_panasonic_have_their_own_tiff_headers() {
+    for header in [b"IIRO", b"IIRS", b"MMOR", b"IIU\0"] {
+        let file = [header, &tiff(&[(ORIGINAL, TEXT)], header.starts_with(b"II"))[4..]].concat();
+        assert_eq!(taken(&file), Some(datetime!(2025-07-13 10:15:42)), "{header:?}");
+    }
+    assert!(!is_supported(b"III. Chapter"));
+}
+
+#[test]
+fn headers_of_cr3_and_raf_files_are_followed() {
+    let exif = tiff(&[(ORIGINAL, TEXT)], true);
+    assert!(taken(&cr3(&exif, BOXES_MAX - 1)).is_some() && taken(&cr3(&exif, BOXES_MAX)).is_none());
+
+    let far = raf(&Picture { exif, ..Picture::of_size(16, 16) }.jpeg(), BEGINNING_BYTES);
+    assert!(may_be_anywhere(&far[..12]) && taken(&far).is_some());
 }
 
 #[test]
