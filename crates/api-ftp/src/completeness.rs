@@ -5,8 +5,6 @@
 //! end marker. A truncated JPEG is not stored, so that it neither replaces a complete one nor occupies the
 //! name when the camera retries.
 
-use crate::error::FtpError;
-
 // JPEG markers. In a file, each follows a byte 0xff.
 const START_OF_IMAGE: u8 = 0xd8;
 const START_OF_SCAN: u8 = 0xda;
@@ -24,6 +22,17 @@ pub fn begins_media(bytes: &[u8]) -> bool {
         [b"\xff\xd8\xff", b"\x89PNG", b"RIFF", b"\x1a\x45\xdf\xa3", b"FLV\x01", b"DHAV"];
     signatures.iter().any(|signature| bytes.starts_with(signature))
         || bytes.get(4..SIGNATURE_BYTES) == Some(b"ftyp")
+}
+
+/// What is known about the end of an uploaded file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Complete,
+    /// A JPEG without its end marker.
+    TruncatedPicture,
+    /// Another file, whose client has left without waiting for the reply. ffmpeg ends every file like that,
+    /// but so does a client that is killed.
+    Unconfirmed,
 }
 
 /// A streaming parser that looks for the end marker of a JPEG while the file arrives.
@@ -119,23 +128,20 @@ impl CompletenessCheck {
         self.section == JpegSection::CompletePicture
     }
 
-    pub fn is_truncated_picture(&self) -> bool {
+    fn is_truncated_picture(&self) -> bool {
         matches!(self.section, JpegSection::Segments | JpegSection::Scans(_))
     }
 
-    /// Fails if the file may be incomplete. A JPEG needs its end marker. Any other file needs
-    /// `is_client_here`, which means that the client waits for the reply or has sent QUIT.
-    pub fn check(&self, is_client_here: bool) -> Result<(), FtpError> {
-        let has_unknown_format = matches!(self.section, JpegSection::Beginning | JpegSection::Other);
-        let why = if self.is_truncated_picture() {
-            "the picture is truncated (no end marker); nothing was stored"
-        } else if has_unknown_format && !is_client_here {
-            "the client disconnected before the end of the transfer; the file may be incomplete, and was \
-             not stored"
+    /// Judges the file once it has ended. `is_client_here` means that the client waits for the reply or has
+    /// sent QUIT.
+    pub fn verdict(&self, is_client_here: bool) -> Verdict {
+        if self.is_truncated_picture() {
+            Verdict::TruncatedPicture
+        } else if self.is_complete_picture() || is_client_here {
+            Verdict::Complete
         } else {
-            return Ok(());
-        };
-        Err(FtpError::new(426, why))
+            Verdict::Unconfirmed
+        }
     }
 }
 
@@ -147,12 +153,12 @@ mod tests {
     const PICTURE: &[u8] =
         b"\xff\xd8\xff\xe1\0\x08\xff\xd8\xff\xd9..\xff\xff\xdb\0\x03.\xff\xda\0\x02.\xff\0..\xff\xd9";
 
-    /// Returns whether a file passes the check when it arrives in pieces of `chunks` bytes.
+    /// Returns whether a file counts as complete when it arrives in pieces of `chunks` bytes.
     fn passes(file: &[u8], chunks: usize, is_client_here: bool) -> bool {
         let mut completeness = CompletenessCheck::default();
         file.chunks(chunks).for_each(|chunk| completeness.update(chunk));
         assert_eq!(completeness.first_bytes, file[..file.len().min(FIRST_BYTES)]);
-        completeness.check(is_client_here).is_ok()
+        completeness.verdict(is_client_here) == Verdict::Complete
     }
 
     #[test]
@@ -176,10 +182,10 @@ mod tests {
     }
 
     #[test]
-    fn departed_client_stores_only_complete_pictures() {
-        for (file, is_stored) in [(PICTURE, true), (b"\xff\xfb sound", false), (b"text", false), (b"", false)]
+    fn only_a_picture_is_complete_without_its_client() {
+        for (file, is_whole) in [(PICTURE, true), (b"\xff\xfb sound", false), (b"text", false), (b"", false)]
         {
-            assert_eq!(passes(file, 9, false), is_stored, "{file:?}");
+            assert_eq!(passes(file, 9, false), is_whole, "{file:?}");
         }
         assert!(passes(b"\xff\xfb sound", 1, true));
     }

@@ -52,6 +52,10 @@ impl FtpError {
         FtpError::new(426, "the connection broke, or was too slow; nothing was changed")
     }
 
+    pub fn truncated_picture() -> FtpError {
+        FtpError::new(426, "the picture is truncated (no end marker); nothing was stored")
+    }
+
     pub fn changed() -> FtpError {
         FtpError::new(450, "the file has changed meanwhile")
     }

@@ -3,6 +3,7 @@
 //!
 //! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do
 //!   with a test file, or with a picture whose reply was lost. Other bytes get a free name.
+//! - A file whose client has left without the reply may be incomplete, so it always gets a free name.
 //! - APPE and REST *continue* a file, but only one that came on this connection. Interrupted uploads store
 //!   nothing, so any other file of that name is an older one, and the result would be a mix of both.
 //!
@@ -19,7 +20,7 @@ use tokio::{
 use tokio_stream::StreamExt as _;
 
 use crate::{
-    completeness::{CompletenessCheck, begins_media},
+    completeness::{CompletenessCheck, Verdict, begins_media},
     control::ControlConnection,
     error::FtpError,
     incoming::UploadReader,
@@ -197,20 +198,20 @@ impl PreparedUpload {
         }
         control.check_not_aborted().await?;
 
-        let mut uploaded = match completeness.check(control.is_client_here()) {
-            Ok(()) => {
+        let mut uploaded = match completeness.verdict(control.is_client_here()) {
+            Verdict::Complete => {
                 self.check_size(upload.size())?;
                 upload.finish(None).await?
             }
-            Err(error) if completeness.is_truncated_picture() => {
+            Verdict::TruncatedPicture => {
                 let whole = self
                     .finish_without_eoi(upload, &completeness, control.is_client_here(), unfinished)
                     .await?;
-                let whole = whole.ok_or(error)?;
+                let whole = whole.ok_or_else(FtpError::truncated_picture)?;
                 self.check_size(whole.size())?;
                 whole
             }
-            Err(error) => return Err(error),
+            Verdict::Unconfirmed => return Box::pin(self.store_unconfirmed(session, upload)).await,
         };
 
         restore_cleared(session, &self.store, &self.key).await;
@@ -232,6 +233,40 @@ impl PreparedUpload {
         session.record_sent(file);
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
+    }
+
+    /// Stores a file whose client has left without the reply, and returns its name if that differs from the
+    /// requested one.
+    ///
+    /// The file may be incomplete, so it replaces nothing and leaves the requested name free. The session
+    /// does not record it, because a queued RNTO would give it the name of a complete file.
+    async fn store_unconfirmed(
+        &self,
+        session: &Session,
+        upload: store::Upload,
+    ) -> Result<Option<String>, FtpError> {
+        let refusal = |code, why| {
+            FtpError::new(code, format!("the client left without waiting for the reply, and {why}"))
+        };
+        if upload.size() == 0 {
+            return Err(refusal(426, "its file is empty; nothing was stored"));
+        }
+        if matches!(self.mode, UploadMode::Append | UploadMode::Resume(_)) {
+            return Err(refusal(426, "APPE and REST then store nothing; send the whole file with STOR"));
+        }
+
+        let mut uploaded = upload.finish(None).await?;
+        restore_cleared(session, &self.store, &self.key).await;
+        // As in `commit`, the search for an equal file needs a new read barrier.
+        self.store.expire_barrier();
+        match self.store.add_with_suffix(&self.name(), &mut uploaded, self.metadata()).await {
+            Ok(added) => Ok(other_name(&self.key, added.key.as_bytes())),
+            Err(Error::ConditionFalse(_)) => Err(refusal(
+                550,
+                "a name with a suffix would be too long, or outside the prefix of the access key",
+            )),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Finishes the upload of a JPEG without an end marker, and returns it if it has all its pixels.

@@ -34,6 +34,13 @@ pub struct AddedFile {
     pub is_new: bool,
 }
 
+/// When a file gets a suffix.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Suffix {
+    IfNameIsTaken,
+    Always,
+}
+
 impl Handle {
     /// Calls [`Handle::prepare_bucket`], and checks that an upload of `size` bytes to `key` could begin.
     pub async fn prepare_add(&self, key: &Key, size: u64) -> Result<()> {
@@ -70,11 +77,32 @@ impl Handle {
         uploaded: &mut UploadedValue,
         metadata: Metadata,
     ) -> Result<AddedFile> {
+        Box::pin(self.add_file(name, Suffix::IfNameIsTaken, uploaded, metadata)).await
+    }
+
+    /// Like [`Handle::add`], but never writes to `name` itself. This is for a file that may be incomplete, and
+    /// so must leave its name to the complete one.
+    pub async fn add_with_suffix(
+        &self,
+        name: &str,
+        uploaded: &mut UploadedValue,
+        metadata: Metadata,
+    ) -> Result<AddedFile> {
+        Box::pin(self.add_file(name, Suffix::Always, uploaded, metadata)).await
+    }
+
+    async fn add_file(
+        &self,
+        name: &str,
+        suffix: Suffix,
+        uploaded: &mut UploadedValue,
+        metadata: Metadata,
+    ) -> Result<AddedFile> {
         let hash = hash_of_value(&uploaded.received.value);
 
         // Each race that is lost to another writer uses up one name, which bounds the attempts.
         for _ in 0..=candidate_names(name, hash).count() {
-            let (key, existing) = self.free_name(name, hash).await?;
+            let (key, existing) = self.choose_name(name, suffix, hash).await?;
             let name = String::from_utf8_lossy(key.as_bytes()).into_owned();
             if let Some(meta) = existing {
                 return Ok(AddedFile { key: name, meta, is_new: false });
@@ -137,6 +165,11 @@ impl Handle {
     /// Chooses the key for a file with this hash: the candidate that has these bytes already, with its
     /// `Meta`, or else the first free one. Fails with `ConditionFalse` if all candidates are taken.
     pub(crate) async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
+        Box::pin(self.choose_name(name, Suffix::IfNameIsTaken, hash)).await
+    }
+
+    /// Like [`Handle::free_name`]. With `Suffix::Always`, `name` is chosen only if it has these bytes already.
+    async fn choose_name(&self, name: &str, suffix: Suffix, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
 
         let allowed_names =
@@ -146,6 +179,7 @@ impl Handle {
             match self.existing(&key).await? {
                 Some(head) if head.hash() == hash => return Ok((key, Some(head.meta))),
                 Some(_) => {}
+                None if suffix == Suffix::Always && key.as_bytes() == name.as_bytes() => {}
                 None => first_free = first_free.or(Some((key, None))),
             }
         }

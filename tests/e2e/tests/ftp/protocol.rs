@@ -1,4 +1,4 @@
-//! FTP line by line: incomplete uploads store nothing, and the session survives errors.
+//! FTP line by line: incomplete uploads replace nothing, and the session survives errors.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -151,16 +151,69 @@ async fn aborted_upload_stores_nothing() {
         reset(begin(&mut ftp));
         ftp.expect(426);
 
-        // The control connection ends first.
+        // The client aborts, and leaves at once.
         let mut leaving = Ftp::login(&cluster, &key);
         let data = begin(&mut leaving);
-        leaving.0.get_ref().shutdown(Shutdown::Write).unwrap();
-        drop(data);
-        leaving.expect(426);
+        leaving.send(b"ABOR\r\n");
+        leaving.leave(data);
 
         assert_eq!(ftp.download("RETR clip"), ORIGINAL, "{command}");
         assert_eq!(ftp.download("NLST"), b"clip\r\n", "{command}");
     }
+    cluster.assert_no_panics();
+}
+
+/// ffmpeg ends every file by closing both connections, and so does a client that is killed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn file_of_a_departed_client_gets_a_free_name() {
+    let (cluster, key) = one_node("ftp-departed").await;
+    let adder = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
+    let mut owner = Ftp::login(&cluster, &key);
+    owner.upload("STOR old.mkv", ORIGINAL);
+
+    // Only the sending side is closed, so that the test can still read the reply.
+    let depart = |mut ftp: Ftp, line: &str, bytes: &[u8], code| {
+        let mut data = ftp.transfer(line, 150);
+        data.write_all(bytes).unwrap();
+        ftp.send(b"RNFR new.mkv\r\nRNTO renamed.mkv\r\n");
+        ftp.0.get_ref().shutdown(Shutdown::Write).unwrap();
+        drop(data);
+        let reply = ftp.expect(code);
+        ftp.expect(550);
+        reply
+    };
+
+    for key in [&key, &adder] {
+        let login = || Ftp::login(&cluster, key);
+        for (stem, size) in [("old", 10), ("new", 10), ("new", 300_000)] {
+            let reply = depart(login(), &format!("STOR {stem}.mkv"), &vec![7; size], 226);
+            let (_, name) = reply.split_once("stored as ").unwrap();
+            assert!(name.starts_with(&format!("{stem}-")) && name.ends_with(".mkv"), "{name}");
+            assert!(owner.download(&format!("RETR {name}")) == vec![7; size]);
+        }
+        assert!(!depart(login(), "STOR old.mkv", ORIGINAL, 226).contains("stored as"));
+
+        for (line, bytes, code, cause) in [
+            ("STOR a.jpg", &picture(1, 100)[..50], 426, "truncated"),
+            ("STOR a.mkv", b"", 426, "empty"),
+            ("APPE a.mkv", b"piece", 426, "APPE"),
+            (&format!("STOR {}", "n".repeat(1_024)), b"clip", 550, "too long"),
+        ] {
+            let reply = depart(login(), line, bytes, code);
+            assert!(reply.contains(cause), "{reply}");
+        }
+
+        // The second round has sent the same bytes, and adds nothing.
+        assert_eq!(owner.download("NLST").lines().count(), 4);
+        assert_eq!(owner.download("RETR old.mkv"), ORIGINAL);
+    }
+
+    let mut resuming = Ftp::login(&cluster, &adder);
+    resuming.upload("STOR pieces", ORIGINAL);
+    resuming.command("REST 4", 350);
+    depart(resuming, "STOR pieces", &[7; 100], 426);
+    assert_eq!(owner.download("RETR pieces"), ORIGINAL);
     cluster.assert_no_panics();
 }
 
