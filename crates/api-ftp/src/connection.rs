@@ -63,6 +63,7 @@ struct LoginState {
     facts: Vec<&'static str>,
     /// The last truncated JPEG, which a later upload may continue.
     unfinished: Option<UnfinishedJpeg>,
+    has_last_upload_failed: bool,
 }
 
 impl LoginState {
@@ -76,6 +77,7 @@ impl LoginState {
             rename_from: None,
             facts: FACTS.to_vec(),
             unfinished: None,
+            has_last_upload_failed: false,
         }
     }
 }
@@ -307,8 +309,12 @@ impl Connection {
             .rejections
             .log(&RejectedCommand { from: self.session.from, access_key, verb, path }, &error);
 
+        // A camera that ignores a failed upload goes on to rename or delete the missing file. The alert names
+        // the last cause, which must remain that of the upload.
+        let is_consequence = self.state.has_last_upload_failed && matches!(verb, "RNFR" | "RNTO" | "DELE");
         if let Some(user) = &self.state.user
             && is_step_of_upload(verb, user)
+            && !is_consequence
         {
             let target = self.resolve(path).ok().and_then(|target| target.file());
             self.session.record_refusal(&user.key, target.as_ref(), &error);
@@ -418,6 +424,8 @@ impl Connection {
     /// Even a rejected upload consumes the data port, because the client may already have sent bytes to it.
     async fn upload(&mut self, path: &str, mode: UploadMode) -> Result<Option<String>, FtpError> {
         let session = self.session.clone();
+        // Cleared again once the file is stored.
+        self.state.has_last_upload_failed = true;
         let port = self.state.data_port.take();
         let _in_flight = session.server.store.node().uploads().begin();
         let mode = match mem::take(&mut self.state.offset) {
@@ -433,7 +441,9 @@ impl Connection {
         let data = self
             .open_data(port, if mode == UploadMode::Unique { path } else { "Ready for the file" })
             .await?;
-        upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await
+        let new_name = upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await?;
+        self.state.has_last_upload_failed = false;
+        Ok(new_name)
     }
 }
 

@@ -69,7 +69,11 @@ async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
             send(put(2, &format!("cams/working/{round}.jpg")).with_password(&working), 200).await;
             send(put(1, "cams/guessed/1.jpg").signed(&guessed), 403).await;
 
-            Ftp::login(&cluster, ftp).upload_ending("STOR 1.jpg", &picture(1, 50)[..20], 426);
+            // The failed rename must not hide the cause.
+            let mut truncating = Ftp::login(&cluster, ftp);
+            truncating.upload_ending("STOR 1.tmp", &picture(1, 50)[..20], 426);
+            truncating.command("RNFR 1.tmp", 550);
+            truncating.command("RNTO 1.jpg", 503);
             Ftp::login(&cluster, deleting).command("DELE upload.tmp", 550);
             send(put(1, "cams/elsewhere/1.jpg").with_password(http), 403).await;
             send(put(round % 3, "cams/elsewhere/1.jpg").signed(s3), 403).await;
