@@ -229,6 +229,8 @@ impl Command {
             ("SYST", _) => Fixed(215, "UNIX Type: L8"),
             ("HELP", _) => Fixed(214, "This is rusty-kv; FEAT lists the extensions"),
             ("AUTH" | "PROT" | "CCC", _) => reject(502, "TLS is not supported; turn encryption off"),
+            // lftp's `mirror` sends this after each file, and fails if it is refused.
+            ("SITE", site) if site.starts_with("CHMOD ") => Fixed(200, "Ignored; files have no modes"),
             ("ACCT" | "SITE" | "SMNT", _) => reject(502, "Command not implemented"),
             _ => reject(500, "Unknown command"),
         }
@@ -330,6 +332,7 @@ mod tests {
             (b"LIST -l -a day 1\r\n", list("day 1")),
             (b"LIST -- -a\r\n", list("-a")),
             (b"LIST -la\r\n", list("")),
+            (b"site chmod 644 a.jpg\r\n", Command::Fixed(200, "Ignored; files have no modes")),
             (b"REST 12\r\n", Command::Rest(12)),
             (b"PORT 127,0,0,1,4,1\r\n", Command::Port("127.0.0.1:1025".parse().unwrap())),
             (b"EPRT !2!::1!1025!\r\n", Command::Port("[::1]:1025".parse().unwrap())),
