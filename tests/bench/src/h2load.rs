@@ -2,6 +2,7 @@
 //!
 //! The stores take turns, and leader is compared with leader, and follower with follower. `h2load` sees only
 //! the HTTP status, so writes are verified by the store's revision, and reads by the bytes received.
+//! Each store has three nodes on loopback, without TLS. Our `Set` and `Get` stand beside etcd's `Put` and `Range`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 

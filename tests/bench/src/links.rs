@@ -2,6 +2,12 @@
 //!
 //! Each transfer has a LAN of its own, with a laptop and a closed cluster of one node. Its *ideal time* is
 //! what its bytes need at the link's full rate.
+//!
+//! - A folder has as many bytes as its link carries in `--seconds`, in eight large files or in small ones.
+//! - `upload` and `download` move both kinds. `restore` and `backup` move the large files, and are compared
+//!   with rclone's upload and download. rclone runs with its defaults and without TLS.
+//! - A transfer is complete if it succeeds within its time limit, and every file is identical afterwards.
+//! - `restore` skips blobs that the node still has, so it is timed after the node has freed them.
 
 use std::time::{Duration, Instant};
 

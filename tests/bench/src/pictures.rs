@@ -7,6 +7,16 @@
 //!   CPU time and the bytes of the store that caused it, and towards nobody's rate.
 //! - On models of SD cards, only uploads are measured: downloads come from the page cache.
 //! - Each measurement has new clusters, which bounds the disk space.
+//! - Each store has three nodes on loopback and keeps three copies. Ours is an open cluster with the packaged
+//!   timeouts. Garage runs twice: with its defaults, and with `metadata_fsync` and `data_fsync`.
+//! - Requests are spread over the nodes. Each has its own connection, and a signature that does not cover the
+//!   body. Pictures are distinct and incompressible.
+//! - One turn warms a store up. Then the stores alternate for `--seconds` turns of uploads, and of downloads.
+//! - Bytes written are per picture byte and node, from the disk's own counter, so they include the file
+//!   system's metadata. The flushes make Garage's default write its metadata more often than it otherwise
+//!   would. Values that RocksDB has not yet written to a table are counted only once, in the log.
+//! - On a card, a blob needs five flushes: ext4 takes two for the journal commit of the file and two for that of
+//!   its name, and the log takes one. Concurrent uploads share these commits.
 
 use std::{
     fs,

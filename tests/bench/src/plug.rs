@@ -1,5 +1,9 @@
 //! Measures how long clients wait when a board loses power. Unlike a killed node, such a board resets no
 //! connection. A client's *gap* is the longest time between two of its acknowledged writes.
+//!
+//! Each round has a new closed cluster of three nodes on a simulated LAN, with the packaged timing. `powertest
+//! run` knows all nodes, and its ledger is verified once the board is back. Two HTTP clients PUT to a follower
+//! that survives, and retry failures. A gap includes the client's pause between its writes.
 
 use std::time::{Duration, Instant};
 

@@ -2,6 +2,8 @@
 //! in the background slows down a burst of uploads.
 //!
 //! CPU times are those of one node and of its decoder processes, minus the node's idle load.
+//! The pictures are requested one after the other, and again after a restart. A first view includes starting
+//! the sandboxed process, and reading and verifying the blob.
 
 use std::{
     fs,

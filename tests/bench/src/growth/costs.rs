@@ -1,4 +1,9 @@
 //! Measures the CPU time of a node's routine work, minus its idle load. Repeated figures are medians.
+//!
+//! - A *start* includes one upload, and lasts until the node reports its blobs as complete and is idle.
+//! - A *snapshot* is the checkpoint that a backup or a peer reads. Its *pause* is the slowest write meanwhile.
+//! - `latest` and the views of the page are the requests of a browser, without the static files. Thumbnails are
+//!   counted separately, and without the process that decodes them.
 
 use std::{
     cell::Cell,

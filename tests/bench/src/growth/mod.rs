@@ -5,6 +5,9 @@
 //! - `costs` measures the CPU time of each task.
 //! - `busy` measures the peak memory while everything happens at once.
 //! - `catch_up` measures a new node in a cluster of three, and `refill` does so on models of SD cards.
+//!
+//! The node skips its syncs while it is filled, but not while it is measured. With `--beside-build`, that
+//! program writes the pictures, and both builds take turns on the same data directory.
 
 mod busy;
 mod camera_node;

@@ -2,6 +2,7 @@
 //! that slows down a camera's uploads.
 //!
 //! Every node has a model of a card. The peers read the pictures from theirs, and the copy reads from memory.
+//! The time runs from `member replace` until the new node reports its blobs as complete.
 
 use std::{
     fs::{self, File},
