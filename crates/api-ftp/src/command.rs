@@ -229,7 +229,7 @@ impl Command {
             ("SYST", _) => Fixed(215, "UNIX Type: L8"),
             ("HELP", _) => Fixed(214, "This is rusty-kv; FEAT lists the extensions"),
             ("AUTH" | "PROT" | "CCC", _) => reject(502, "TLS is not supported; turn encryption off"),
-            // lftp's `mirror` sends this after each file, and fails if it is refused.
+            // lftp's `mirror` sends this after each file. With `--verbose`, a refusal makes it fail.
             ("SITE", site) if site.starts_with("CHMOD ") => Fixed(200, "Ignored; files have no modes"),
             ("ACCT" | "SITE" | "SMNT", _) => reject(502, "Command not implemented"),
             _ => reject(500, "Unknown command"),

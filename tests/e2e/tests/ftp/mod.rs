@@ -163,7 +163,7 @@ async fn lftp_mirrors_and_removes() {
     // Without its sync mode, lftp sends commands before it has the replies to earlier ones.
     run(&camera, "set ftp:sync-mode off; set xfer:use-temp-file yes; put picture.jpg -o 1.jpg");
     run(&camera, "set ftp:passive-mode off; put picture.jpg -o 2.jpg");
-    run(&user, "mirror --reverse out in; mirror in back");
+    run(&user, "mirror --reverse --verbose out in; mirror in back");
     assert!(fs::read(home.join("back/day 1/é.jpg")).unwrap() == content, "other bytes came back");
     run(&user, "mv 2.jpg 3.jpg; rm -r in");
     assert_stored(&endpoints[0], &["front/1.jpg", "front/3.jpg"], &content).await;
