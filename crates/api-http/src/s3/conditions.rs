@@ -1,7 +1,7 @@
 //! The ETags and dates of objects, and the conditional requests that compare them.
 //!
 //! - The ETag of an object is its MD5, or the MD5 of its parts' MD5s followed by the number of parts. If no
-//!   MD5 is known, it is the BLAKE3 hash, whose 64 hex digits no client mistakes for the 32 of an MD5.
+//!   MD5 is known, it is the BLAKE3 hash, which signed requests get with a suffix ([`shown_etag`]).
 //! - Dates come from the clocks of boards, synchronized or not. An object from a board whose clock was never
 //!   set counts as modified since every date but its own. An object without a date always counts as modified.
 
@@ -24,6 +24,30 @@ use crate::errors::to_s3;
 
 /// The last millisecond of the year 9999. HTTP dates have four digits for the year.
 const DATE_MAX_MS: u64 = 253_402_300_799_999;
+
+/// The length of an ETag that is a BLAKE3 hash.
+const HASH_DIGITS: usize = 64;
+/// Makes a hash look like the ETag of an upload in one part.
+const HASH_SUFFIX: &str = "-1";
+
+/// Returns an ETag in the form to send. S3 clients take any ETag without a hyphen for an MD5, and would call
+/// the object damaged. So for a signed request, a hash gets a suffix.
+pub fn shown_etag(etag: ETag, is_signed: bool) -> ETag {
+    if is_signed && etag.value().len() == HASH_DIGITS {
+        ETag::Strong(format!("{}{HASH_SUFFIX}", etag.value()))
+    } else {
+        etag
+    }
+}
+
+/// Returns whether two ETags are equal, apart from the suffix that [`shown_etag`] adds.
+pub fn is_same_etag(one: &ETag, other: &ETag) -> bool {
+    without_suffix(one.value()) == without_suffix(other.value())
+}
+
+fn without_suffix(etag: &str) -> &str {
+    etag.strip_suffix(HASH_SUFFIX).filter(|hash| hash.len() == HASH_DIGITS).unwrap_or(etag)
+}
 
 pub fn etag(record: &Record) -> ETag {
     stored_etag(record.metadata.as_ref()).unwrap_or_else(|| etag_of_value(&record.value))
@@ -153,7 +177,7 @@ pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagConditi
 }
 
 fn matches_any(listed: &[ETagCondition], etag: &ETag) -> bool {
-    listed.iter().any(|item| item.as_etag().is_none_or(|named| named.value() == etag.value()))
+    listed.iter().any(|item| item.as_etag().is_none_or(|named| is_same_etag(named, etag)))
 }
 
 /// The requirement that a write or a deletion places on the key's current object.
@@ -274,6 +298,22 @@ mod tests {
         assert_eq!(etag(&record(blob.clone(), Some(Etag::Md5([1; 16])))).value(), "01".repeat(16));
         assert_eq!(etag(&record(blob.clone(), Some(parts))).value(), format!("{}-3", "01".repeat(16)));
         assert_eq!(etag(&record(blob, None)).value(), "ab".repeat(32));
+    }
+
+    #[test]
+    fn only_a_hash_gets_the_suffix() {
+        let strong = |text: &str| ETag::Strong(text.into());
+        let hash = "ab".repeat(32);
+        assert_eq!(shown_etag(strong(&hash), true).value(), format!("{hash}-1"));
+        assert_eq!(shown_etag(strong(&hash), false).value(), hash);
+        assert!(is_same_etag(&strong(&hash), &strong(&format!("{hash}-1"))));
+
+        let md5 = strong(&"01".repeat(16));
+        let one_part = strong(&format!("{}-1", md5.value()));
+        for etag in [&md5, &one_part] {
+            assert_eq!(shown_etag(etag.clone(), true), *etag);
+        }
+        assert!(!is_same_etag(&md5, &one_part));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use store::{Access, Error, Handle, Key, Metadata, Object, Record, now, optional}
 
 use super::{
     Reply,
-    conditions::{ConditionResult, Precondition, ReadConditions, date, etag, written},
+    conditions::{ConditionResult, Precondition, ReadConditions, date, etag, shown_etag, written},
     errors::conflict,
     headers::{checksum, kept},
     keys::{may, no_version, object_key},
@@ -29,10 +29,10 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
     let precondition = Precondition::of(headers, store, &key)?;
     let from = source_key(store, &input.copy_source)?;
 
+    let is_signed = request.credentials.is_some();
     let replaces_headers =
         input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
-    let new_headers =
-        if replaces_headers { Some(kept(headers, request.credentials.is_some())?) } else { None };
+    let new_headers = if replaces_headers { Some(kept(headers, is_signed)?) } else { None };
     let conditions = ReadConditions::of(headers, "x-amz-copy-source-")?;
 
     for _ in 0..TRIES_MAX {
@@ -40,7 +40,7 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
         let source = source(store, &from, &key, &conditions).await?;
         let metadata = metadata_of_copy(&source.record, new_headers.as_ref());
         let result = CopyObjectResult {
-            e_tag: Some(etag(&source.record)),
+            e_tag: Some(shown_etag(etag(&source.record), is_signed)),
             last_modified: Some(date(metadata.written)),
             ..Default::default()
         };

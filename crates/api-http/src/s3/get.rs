@@ -24,7 +24,7 @@ use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
     Reply,
-    conditions::{ConditionResult, ReadConditions, date, etag, written},
+    conditions::{ConditionResult, ReadConditions, date, etag, is_same_etag, shown_etag, written},
     headers::{KEPT, served},
     keys::{no_version, object_key},
     lifecycle::expiration,
@@ -51,8 +51,12 @@ macro_rules! output {
 pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<GetObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
-    let options =
-        ReadOptions { part: input.part_number, range: range(&request.headers), headers: &request.headers };
+    let options = ReadOptions {
+        part: input.part_number,
+        range: range(&request.headers),
+        headers: &request.headers,
+        is_signed: request.credentials.is_some(),
+    };
     let selection = select(store, &input.bucket, &input.key, options).await?;
 
     let body = match selection.span.length {
@@ -99,7 +103,12 @@ pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     // A range applies only to a body, and a HEAD gets none.
-    let options = ReadOptions { part: input.part_number, range: None, headers: &request.headers };
+    let options = ReadOptions {
+        part: input.part_number,
+        range: None,
+        headers: &request.headers,
+        is_signed: request.credentials.is_some(),
+    };
     let selection = select(store, &input.bucket, &input.key, options).await?;
     Ok(S3Response::with_headers(output!(HeadObjectOutput, selection), selection.headers))
 }
@@ -132,6 +141,7 @@ struct ReadOptions<'a> {
     part: Option<i32>,
     range: Option<Range>,
     headers: &'a HeaderMap,
+    is_signed: bool,
 }
 
 /// An object, the span of it to send, and the headers of the response.
@@ -196,7 +206,7 @@ fn part(number: i32, sizes: &[u64]) -> S3Result<ByteSpan> {
 async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'_>) -> S3Result<Selection> {
     let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
     let record = &object.record;
-    let etag = etag(record);
+    let etag = shown_etag(etag(record), options.is_signed);
     let written = written(record.metadata.as_ref());
 
     match ReadConditions::of(options.headers, "")?.evaluate(&etag, written) {
@@ -240,8 +250,9 @@ async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Res
 /// Returns whether the range applies: `If-Range` is absent, or has the object's ETag. Otherwise a client that
 /// resumes a download gets the whole object. A date never matches, because it is not exact enough.
 fn if_range_matches(headers: &HeaderMap, etag: &ETag) -> bool {
-    let client_etag = headers.get(IF_RANGE).map(|value| ETag::parse_http_header(value.as_bytes()).ok());
-    client_etag.is_none_or(|client_etag| client_etag.as_ref() == Some(etag))
+    let Some(value) = headers.get(IF_RANGE) else { return true };
+    ETag::parse_http_header(value.as_bytes())
+        .is_ok_and(|named| named.as_strong().is_some() && is_same_etag(&named, etag))
 }
 
 fn not_modified(etag: &ETag) -> s3s::S3Error {

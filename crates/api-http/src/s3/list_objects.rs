@@ -15,7 +15,7 @@ use store::Handle;
 use super::{
     Reply,
     buckets::owner,
-    conditions::date,
+    conditions::{date, shown_etag},
     listing::{Entry, ListQuery, ObjectPage, page, resume},
     xml_escape::KeyEncoding,
 };
@@ -46,7 +46,7 @@ pub async fn list_objects_v1(
     let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let is_truncated = listing.next.is_some();
     let next_marker = next_marker(&listing, input.delimiter.as_deref());
-    let (contents, common_prefixes) = page_to_s3(listing, encoding, true);
+    let (contents, common_prefixes) = page_to_s3(listing, encoding, true, request.credentials.is_some());
 
     Ok(S3Response::new(ListObjectsOutput {
         name: Some(input.bucket.clone()),
@@ -85,7 +85,8 @@ pub async fn list_objects_v2(
     let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let count = listing.entries.len();
     let next = listing.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(next));
-    let (contents, common_prefixes) = page_to_s3(listing, encoding, input.fetch_owner.unwrap_or_default());
+    let (contents, common_prefixes) =
+        page_to_s3(listing, encoding, input.fetch_owner.unwrap_or_default(), request.credentials.is_some());
 
     Ok(S3Response::new(ListObjectsV2Output {
         name: Some(input.bucket.clone()),
@@ -123,7 +124,12 @@ fn next_marker(page: &ObjectPage, delimiter: Option<&str>) -> Option<String> {
 }
 
 /// Splits a page into S3's objects and common prefixes (folders).
-fn page_to_s3(page: ObjectPage, encoding: KeyEncoding, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
+fn page_to_s3(
+    page: ObjectPage,
+    encoding: KeyEncoding,
+    with_owner: bool,
+    is_signed: bool,
+) -> (Vec<Object>, Vec<CommonPrefix>) {
     let mut objects = Vec::new();
     let mut folders = Vec::new();
     for entry in page.entries {
@@ -132,7 +138,7 @@ fn page_to_s3(page: ObjectPage, encoding: KeyEncoding, with_owner: bool) -> (Vec
             Entry::Object { key, size, etag, written } => objects.push(Object {
                 key: Some(encoding.encode(key)),
                 size: Some(size as i64),
-                e_tag: Some(etag),
+                e_tag: Some(shown_etag(etag, is_signed)),
                 last_modified: Some(date(written)),
                 owner: with_owner.then(owner),
                 storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),

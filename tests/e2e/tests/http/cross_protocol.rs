@@ -13,6 +13,8 @@ use e2e::{Cluster, Discovery, Noise};
 const SIZES: [u64; 2] = [1_000, 300_000];
 /// S3 allows no smaller parts, except for the last one.
 pub const PART_BYTES: usize = 5 << 20;
+/// The objects without a known MD5, whose ETag is a hash.
+const HASHED_KEYS: [&str; 2] = ["cams/command line/300000.jpg", "cams/library/300000.jpg"];
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Stored {
@@ -79,6 +81,8 @@ async fn all_clients_see_the_same_objects() {
         for endpoint in &endpoints {
             let by_password = endpoint.request("GET", key).with_password(&endpoint.key).send().await.unwrap();
             let responses = [by_password, endpoint.get(key).await.unwrap()];
+            let is_hash = responses[0].header("etag").unwrap().trim_matches('"').len() == 64;
+            assert_eq!(is_hash, HASHED_KEYS.contains(&key.as_str()), "{key}");
             for response in responses {
                 assert!(response.body == *value, "other bytes of {key}: {response}");
                 headers.push(describe(&response.expect("200")));
@@ -96,10 +100,42 @@ async fn all_clients_see_the_same_objects() {
         let time = listed_time(&endpoints[2], key).await;
         assert!(*before <= time && time <= *after, "{key}, written from {before} to {after}, says {time}");
     }
+
+    check_both_forms_of_a_hash(&endpoints[0], HASHED_KEYS[0]).await;
     cluster.assert_no_panics();
 }
 
-/// Length, type, ETag, time, and the headers that sandbox a stored page.
+/// Checks that signed requests get a hash with a hyphen, and that conditions accept it with and without.
+async fn check_both_forms_of_a_hash(endpoint: &Endpoint, key: &str) {
+    let hash = blake3::hash(&endpoint.get(key).await.unwrap().body).to_hex();
+    let suffixed = format!("{hash}-1");
+
+    let head = endpoint.send(endpoint.request("HEAD", key)).await.unwrap();
+    assert_eq!(head.header("etag").unwrap().trim_matches('"'), suffixed);
+    let source = format!("/{}", key.replace(' ', "%20"));
+    let copy = || endpoint.request("PUT", "cams/copy.jpg").header("x-amz-copy-source", &source);
+    let list = || endpoint.request("GET", "cams").query("prefix", "copy.jpg");
+    for request in [copy(), list(), list().query("list-type", "2")] {
+        let response = endpoint.send(request).await.unwrap().expect("200");
+        assert!(response.elements("ETag")[0].contains(&suffixed), "{response}");
+    }
+
+    for etag in [format!("\"{hash}\""), format!("\"{suffixed}\"")] {
+        let get = || endpoint.request("GET", key).header("range", "bytes=0-9");
+        for (request, status) in [
+            (get().header("if-match", &etag), "206"),
+            (get().header("if-range", &etag), "206"),
+            (get().header("if-none-match", &etag), "304"),
+            (copy().header("x-amz-copy-source-if-match", &etag).header("if-match", &etag), "200"),
+        ] {
+            endpoint.send(request).await.unwrap().expect(status);
+        }
+        let by_password = get().header("if-range", &etag).with_password(&endpoint.key);
+        by_password.send().await.unwrap().expect("206");
+    }
+}
+
+/// Length, type, ETag without the suffix of a hash, time, and the headers that sandbox a stored page.
 fn describe(response: &Response) -> [Option<String>; 6] {
     let headers = [
         "content-length",
@@ -109,7 +145,7 @@ fn describe(response: &Response) -> [Option<String>; 6] {
         "x-content-type-options",
         "content-security-policy",
     ]
-    .map(|name| response.header(name).map(str::to_owned));
+    .map(|name| response.header(name).map(|value| value.replace("-1\"", "\"")));
     assert!(headers.iter().all(Option::is_some), "something is missing: {headers:?}: {response}");
     assert_eq!(headers[4..], [Some("nosniff".into()), Some("sandbox".into())], "{response}");
     headers
