@@ -125,6 +125,22 @@ fn a_terminal_asks_only_where_there_is_no_trash() {
 }
 
 #[test]
+fn no_clobber_compares_again_after_a_lost_race() {
+    for words in ["upload ben/3.jpg --to", "cp photos/ben/3.jpg", "mv photos/ben/3.jpg"] {
+        for (rival_value, code) in [("new", 0), ("old", 1)] {
+            let scene = Scene::new(0);
+            *scene.node.state.rival_value.lock().unwrap() = Some(rival_value.into());
+
+            let (_, said) = scene.run(&format!("rusty-kv {words} photos/anna/ -n"), code);
+            assert_eq!(said.contains("different"), code == 1, "{words}: {said}");
+            assert_eq!(scene.value("photos/anna/3.jpg").unwrap(), rival_value, "{words}");
+            let is_moved = words.starts_with("mv") && code == 0;
+            assert_eq!(scene.value("photos/ben/3.jpg").is_none(), is_moved, "{words}");
+        }
+    }
+}
+
+#[test]
 fn no_clobber_keeps_both_files() {
     for words in ASKING_COMMANDS {
         let scene = Scene::new(0);

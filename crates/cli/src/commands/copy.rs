@@ -95,7 +95,7 @@ enum CopyOutcome {
         /// Whether the target key had different contents before.
         replaced: bool,
     },
-    /// `--no-clobber` left both keys alone, because the target has different contents or changed meanwhile.
+    /// `--no-clobber` left both keys alone, because the target has different contents.
     Kept(Option<Meta>),
     /// The source was deleted before it could be copied.
     SourceAbsent,
@@ -256,6 +256,10 @@ async fn copy_prefix(
     let mut tally = CopyTally::default();
     let mut result: Result<(), Error> = async {
         let mut listing = client.list(from, b"", None);
+        // A source that another run moves away could no longer be read for the comparison.
+        if options.no_clobber {
+            listing = listing.with_hashes();
+        }
         let mut lookup = RemoteLookup::new(client.clone(), to);
         while let Some(page) = listing.next_page().await? {
             tally.replaced.listed_at(listing.now());
@@ -427,7 +431,7 @@ async fn fetch_item(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> 
     Ok(Some(Item { key: key.to_vec().into(), meta, written: None, hash }))
 }
 
-/// Copies or moves one key, and tries again if the source changes meanwhile.
+/// Copies or moves one key, and tries again if the source or the target changes meanwhile.
 ///
 /// `source` and `old`, the existing value at `to`, are as the caller last saw them.
 async fn copy_key(
@@ -439,8 +443,9 @@ async fn copy_key(
 ) -> Result<CopyOutcome, Error> {
     let from = &source.key[..];
     let mut known_source = Some(source.clone());
+    let mut old = old.cloned();
     // With --no-clobber, the only revision of the target that may be overwritten.
-    let mut expected_revision = old.map(|old| old.meta.modify_revision);
+    let mut expected_revision = old.as_ref().map(|old| old.meta.modify_revision);
     let mut outcome = CopyOutcome::SourceAbsent;
 
     for _ in 0..ATTEMPTS_MAX {
@@ -453,7 +458,7 @@ async fn copy_key(
             },
         };
 
-        let replaced = match (&outcome, old) {
+        let replaced = match (&outcome, &old) {
             (CopyOutcome::Written { replaced: true, .. }, _) => true,
             (_, Some(old)) => differ(client, &source, old).await,
             (_, None) => false,
@@ -477,8 +482,11 @@ async fn copy_key(
                 outcome = CopyOutcome::Written { meta, replaced };
                 expected_revision = Some(meta.modify_revision);
             }
-            Copied::Written(Written::ConditionFalse(meta)) if options.no_clobber => {
-                return Ok(CopyOutcome::Kept(meta));
+            // Another run may have written the same contents meanwhile, so compare again.
+            Copied::Written(Written::ConditionFalse(_)) if options.no_clobber => {
+                old = fetch_item(client, to).await?;
+                expected_revision = old.as_ref().map(|old| old.meta.modify_revision);
+                continue;
             }
             Copied::Written(Written::ConditionFalse(_)) | Copied::SourceChanged => continue,
         }

@@ -470,7 +470,16 @@ impl SendTask {
         loop {
             let error = match self.put(condition, effect, share).await {
                 Ok(Written::Done(_)) => return Ok(outcome),
-                Ok(Written::ConditionFalse(_)) => return Ok(SendOutcome::Kept),
+                Ok(Written::ConditionFalse(None)) => return Ok(SendOutcome::Kept),
+                // Another run may have stored the same file since the key was listed.
+                Ok(Written::ConditionFalse(Some(meta))) => {
+                    let current = Item { key: self.key.clone(), meta, written: None, hash: meta.hash };
+                    match self.has_bytes_of(&current, share).await {
+                        Ok(true) => return Ok(SendOutcome::Unchanged),
+                        Ok(false) => return Ok(SendOutcome::Kept),
+                        Err(error) => error,
+                    }
+                }
                 Err(error) => error,
             };
 

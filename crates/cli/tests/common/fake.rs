@@ -104,6 +104,8 @@ pub struct State {
     pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
     /// A value that `Set` always refuses for lack of space.
     pub never_fits: Mutex<Option<Vec<u8>>>,
+    /// A value that another client stores under the key of the next write, just before that write.
+    pub rival_value: Mutex<Option<Vec<u8>>>,
     /// The keys whose large values wait just before they are stored, as on a slow link. Each such upload
     /// notifies the test.
     pub held_uploads: tokio::sync::watch::Sender<Vec<Vec<u8>>>,
@@ -206,6 +208,7 @@ impl Fake {
             written: Mutex::default(),
             ttls_s: Mutex::default(),
             never_fits: Mutex::default(),
+            rival_value: Mutex::default(),
             held_uploads: tokio::sync::watch::Sender::new(Vec::new()),
             orders: Mutex::default(),
             calls: Mutex::default(),
@@ -340,6 +343,10 @@ impl State {
 
     /// Stores a value, unless the condition is false.
     pub fn put(&self, key: &[u8], value: &[u8], condition: &Option<v1::Condition>) -> WriteAnswer {
+        if let Some(rival_value) = self.rival_value.lock().unwrap().take() {
+            self.write(key, &rival_value);
+        }
+
         if self.condition_holds(key, condition) {
             (WriteResult::Done, Some(self.write(key, value)))
         } else {
