@@ -37,6 +37,7 @@
 //! - `bucket_hint`: warns of pictures stored outside a bucket, or under a deletion rule.
 //! - `alerts`, `disk_space`, `failover`: the texts about alerts, nearly full disks, and the shared address.
 //! - `shown_address`: chooses the address that a table shows for a member.
+//! - `ipv6_hint`: warns of an IPv6 address at which nothing listens.
 //! - `manual`: writes the manual pages and shell completions.
 
 mod alerts;
@@ -55,6 +56,7 @@ mod files;
 mod first_boot;
 mod folders;
 mod interrupt;
+mod ipv6_hint;
 pub mod json_output;
 mod local_node;
 mod lost_blobs;
@@ -146,7 +148,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     });
 
     shutdown::shut_down(runtime);
-    exit.code()
+    console.answer(exit, console.finish()).unwrap_or_else(|error| console.fail(&error)).code()
 }
 
 /// Adds the advice to use `--stale` to the error of a read that found no leader.

@@ -94,6 +94,25 @@ fn rotation_prints_the_secret_and_survives_a_lost_response() {
 }
 
 #[test]
+fn an_ipv6_address_at_which_nothing_listens_is_explained() {
+    let (user, node) = (User::new("ipv6"), Fake::start());
+    let listening = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind(([127, 0, 0, 1], 0).into()).unwrap();
+
+    for (socket, is_refused) in [(listening.local_addr(), false), (refusing.local_addr(), true)] {
+        // This form of IPv6 address also works on a machine whose loopback has only IPv4.
+        let port = socket.unwrap().port();
+        node.state.objects.lock().unwrap().addresses = vec![format!("[::ffff:127.0.0.1]:{port}")];
+        for args in [&["key", "new", "phone"][..], &["page"]] {
+            let (_, stderr) = run(&user, &node, args, 0);
+            let advice = format!("`network.http` to \"[::]:{port}\"");
+            assert_eq!(stderr.contains(&advice), is_refused, "{args:?}: {stderr}");
+        }
+    }
+}
+
+#[test]
 fn key_new_explains_missing_http() {
     let (user, node) = (User::new("no-http"), Fake::start());
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera", "--prefix", "/cams"], 0);

@@ -2,6 +2,7 @@
  *
  *   full        Writes succeed, but the next close loses their bytes, and fails with ENOSPC. As on sshfs, later closes succeed.
  *   slow-close  Closing a written file aborts the process if that would hold up the async runtime.
+ *   one-close   The first close of a written file finishes it, and later writes fail, as on a mount of rclone.
  *   no-modes    chmod is refused.
  *   bad-sector  Reads end in the middle of each file, without an error. */
 #define _GNU_SOURCE
@@ -19,6 +20,9 @@
 
 /* Whether this thread has waited for sockets, as only the workers of the runtime do. */
 static __thread int is_worker;
+
+/* Whether a written file has been closed. */
+static int is_finished;
 
 static int has_fault(int fd, const char *fault) {
     const char *share = getenv("SHARE_PATH"), *chosen = getenv("SHARE_FAULT");
@@ -54,7 +58,18 @@ int close(int fd) {
         errno = ENOSPC;
         return -1;
     }
+    if (has_fault(fd, "one-close") && is_written(fd)) {
+        is_finished = 1;
+    }
     return REAL(close)(fd);
+}
+
+ssize_t write(int fd, const void *buffer, size_t bytes) {
+    if (is_finished && has_fault(fd, "one-close")) {
+        errno = EPERM;
+        return -1;
+    }
+    return REAL(write)(fd, buffer, bytes);
 }
 
 int fchmod(int fd, mode_t mode) {

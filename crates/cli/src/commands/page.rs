@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::{
     connect::connect,
     exit::Exit,
+    ipv6_hint,
     operands::access_key,
     settings::Settings,
     terminal::{
@@ -83,6 +84,8 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         console.message(&format!("the same at another board: {}", clean(other)));
     }
     console.message(&certificate_notes(link, &fingerprint));
+    let addresses: Vec<_> = response.links.iter().filter_map(|link| address_of(link)).collect();
+    ipv6_hint::show("http", &addresses, console).await;
 
     if let Some(columns) = console.width()
         && !console.quiet
@@ -147,8 +150,12 @@ fn fingerprint(der: &[u8]) -> String {
 /// Returns the URL of the login page over plain HTTP, on the link's port. It lacks the link's secret pass,
 /// which must not travel unencrypted.
 fn certificate_page(link: &str) -> Option<String> {
-    let (address, _) = link.split_once("://")?.1.split_once('/')?;
-    Some(format!("http://{address}/"))
+    Some(format!("http://{}/", address_of(link)?))
+}
+
+/// Returns the `host:port` of a link.
+fn address_of(link: &str) -> Option<&str> {
+    Some(link.split_once("://")?.1.split_once('/')?.0)
 }
 
 /// Returns the text that shows the fingerprint and, for an HTTPS link, how to install the certificate.

@@ -14,6 +14,7 @@ use crate::{
         escape::{escape, escape_line, is_bidi_control},
         fit::wrap,
         program::with_cluster_options,
+        stdout,
         text::{counted, precise_size},
     },
 };
@@ -37,6 +38,10 @@ pub struct Console {
     reader_gone: AtomicBool,
 }
 
+fn stdout_error(error: std::io::Error) -> Error {
+    Error::file("cannot write to stdout", error)
+}
+
 impl Console {
     pub fn new(format: Format, quiet: bool) -> Console {
         Console { format, quiet, reader_gone: AtomicBool::new(false) }
@@ -49,17 +54,19 @@ impl Console {
     /// Writes data to stdout. A broken pipe is not an error, because the effect of a command must not depend
     /// on whether its output is read.
     pub fn data(&self, bytes: &[u8]) -> Result<(), Error> {
-        let result = standard::stdout().and_then(|mut duplicate| {
-            duplicate.write_all(bytes)?;
-            atomic_file::close(duplicate)
-        });
-        match result {
+        match stdout::write(bytes) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.reader_gone.store(true, Ordering::Relaxed);
                 Ok(())
             }
-            result => result.map_err(|error| Error::file("cannot write to stdout", error)),
+            result => result.map_err(stdout_error),
         }
+    }
+
+    /// Ends the output on stdout, and reports the failed writes that a share has held back. `main` does this
+    /// for every command. One that prints a secret does it earlier, to say how to replace a lost one.
+    pub fn finish(&self) -> Result<(), Error> {
+        stdout::close().map_err(stdout_error)
     }
 
     /// Writes prose to stdout, wrapped on a terminal.

@@ -10,5 +10,6 @@ pub mod prompt;
 pub mod qr;
 pub mod spinner;
 pub mod stall_notice;
+pub mod stdout;
 
 pub use transfer::{escape, quote, text};

@@ -120,6 +120,11 @@ async fn every_command_reports_a_failed_close() {
         desk.expect_full_disk(&format!("kv {args} >share/file"));
     }
 
+    for args in ["key new phone", "key rotate phone", "camera add door", "token new"] {
+        let printed = desk.expect_full_disk(&format!("kv {args} >share/file"));
+        assert!(printed.contains("`rusty-kv "), "no advice for the lost secret: {printed}");
+    }
+
     // An old file survives, and a full disk ends a folder's download at the first error.
     for args in ["all/large share/large", "all/ share"] {
         let printed = desk.expect_full_disk(&format!("echo old >share/large; kv download {args}"));
@@ -135,6 +140,16 @@ async fn every_command_reports_a_failed_close() {
     let camera = "sh -c 'echo picture; if grep -q \"No space left\" log; then kill $PPID; fi'";
     let capture = format!("capture all/cam/ --every 1s --spool share/spool -- {camera}");
     desk.run(&format!("LD_PRELOAD=$LIBRARY timeout 60 \"$CLIENT\" {capture} 2>log"), 0);
+}
+
+#[tokio::test]
+#[ignore = "end-to-end"]
+async fn stdout_is_not_closed_before_its_last_write() {
+    let desk = Desk::new("one-close").await;
+    for args in INTO_STDOUT {
+        desk.run(&format!("kv {args} >share/file"), 0);
+    }
+    desk.run("kv get all/ --prefix >share/file; kv get all/ --prefix | cmp - share/file", 0);
 }
 
 #[tokio::test]

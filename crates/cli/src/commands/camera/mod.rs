@@ -65,13 +65,16 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
         console.message(&setup.summary());
         console.data(setup.settings().as_bytes())
     };
-    printed.map_err(|error| Error {
+    if printed.is_ok() {
+        console.message(&setup.notes());
+        setup.warn_of_ipv6(console).await;
+    }
+    printed.and_then(|()| console.finish()).map_err(|error| Error {
         message: format!("the camera {name} was added, but {}", error.message),
         next: rotate_advice,
         ..error
     })?;
 
-    console.message(&setup.notes());
     let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
     if let Some(warning) = crate::failover::no_holder_warning(&client::view::ClusterView::of(&survey)) {
         console.warn(&warning);

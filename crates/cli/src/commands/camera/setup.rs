@@ -1,4 +1,4 @@
-//! Builds the setup instructions that `camera add` prints, as does `key rotate` for a camera. Does no I/O.
+//! Builds the setup instructions that `camera add` prints, as does `key rotate` for a camera.
 //!
 //! They use the cluster's shared address, or else that of the node that answered. For a protocol that is off,
 //! they use the address that the suggested configuration would open. In an open cluster anybody could have
@@ -10,9 +10,13 @@ use client::{Client, Peer};
 use proto::v1::{self, WhenFull};
 
 use super::{BUCKET, describe_watch, json::NewCamera};
-use crate::terminal::{
-    quote::quote,
-    text::{clean, size, span},
+use crate::{
+    ipv6_hint,
+    terminal::{
+        console::Console,
+        quote::quote,
+        text::{clean, size, span},
+    },
 };
 
 // The ports that are suggested for a protocol that is off.
@@ -53,7 +57,8 @@ impl Listener {
     /// Explains why a camera cannot reach the listener, and how to fix that. `None` if no problem is known.
     fn problem(&self, node: &str) -> Option<String> {
         let Listener { setting, address: Peer { host, port }, is_on } = self;
-        let any = if host.contains(':') { "[::]" } else { "0.0.0.0" };
+        // FTP cannot listen on [::].
+        let any = if host.contains(':') && *setting != "ftp" { "[::]" } else { "0.0.0.0" };
         let protocol = setting.to_uppercase();
 
         if *is_on {
@@ -66,7 +71,14 @@ impl Listener {
         }
 
         // The port that `cluster set --ftp` opens listens only for IPv4.
-        if *setting == "ftp" && !host.contains(':') {
+        if *setting == "ftp" && host.contains(':') {
+            return Some(format!(
+                "FTP is off on {node}. Without IPv4, set `network.ftp` to the board's own address, \"[{host}]:{port}\", \
+                 and restart the node",
+                host = clean(host)
+            ));
+        }
+        if *setting == "ftp" {
             return Some(format!(
                 "FTP is off on {node}. To turn it on for all boards (on a board, with sudo):\n  rusty-kv cluster set --ftp {port}"
             ));
@@ -170,6 +182,13 @@ impl CameraSetup {
         notes.join("\n")
     }
 
+    /// Warns of each listener that is on, but refuses connections at its IPv6 address.
+    pub async fn warn_of_ipv6(&self, console: &Console) {
+        for listener in [&self.http, &self.ftp].into_iter().filter(|listener| listener.is_on) {
+            ipv6_hint::show(listener.setting, &[listener.address.to_string()], console).await;
+        }
+    }
+
     pub fn json(&self) -> NewCamera {
         NewCamera {
             name: self.camera.name.clone(),
@@ -256,10 +275,7 @@ Pi camera   rpicam-still -n -o - | curl -sS --fail-with-body --data-binary @- ht
 
         assert!(settings.contains("FTP server  fd00::5\nFTP port    50021\n"), "{settings}");
         assert!(settings.contains("https://[fd00::5]:50080/"), "{settings}");
-        assert!(
-            notes.contains("FTP is off on pi1") && notes.contains(r#"\nftp = "[::]:50021"\n"#),
-            "{notes}"
-        );
+        assert!(notes.contains("FTP is off on pi1") && notes.contains(r#""[fd00::5]:50021""#), "{notes}");
         assert!(notes.contains("HTTP is off on pi1"), "{notes}");
         assert!(setup.json().upload_url.is_none() && setup.json().ftp_address.is_none());
     }

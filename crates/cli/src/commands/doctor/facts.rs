@@ -71,6 +71,8 @@ pub struct MachineFacts {
     pub firewall_rules: Option<FirewallRules>,
     /// The IPv4 networks of the cable and Wi-Fi interfaces.
     pub subnets: Vec<Subnet>,
+    /// Whether those interfaces have IPv6 addresses, but no IPv4 address. Link-local ones do not count.
+    pub has_only_ipv6: bool,
     /// Whether avahi-daemon lets no other program use mDNS.
     pub avahi_is_alone: bool,
     /// Whether the journal is on a disk and survives a restart; `None` if unknown, or if there is no journal.

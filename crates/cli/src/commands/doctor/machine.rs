@@ -44,6 +44,7 @@ pub fn examine() -> MachineFacts {
         has_firewall: read(FIREWALL).is_some_and(|text| is_set(&text, "ENABLED", "yes")),
         firewall_rules: firewall_rules(),
         subnets: subnets(),
+        has_only_ipv6: has_only_ipv6(),
         avahi_is_alone: read(AVAHI).is_some_and(|text| is_set(&text, "disallow-other-stacks", "yes")),
         journal_is_kept: stdout_of("systemd-analyze", &["cat-config", "systemd/journald.conf"])
             .and_then(|settings| journal_is_kept(&settings, Path::new(JOURNAL).is_dir())),
@@ -68,6 +69,14 @@ fn subnets() -> Vec<Subnet> {
         is_lan.then(|| Subnet::new(interface.name.clone(), address.ip, address.prefixlen))
     });
     subnets.collect()
+}
+
+fn has_only_ipv6() -> bool {
+    let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    interfaces.retain(|interface| {
+        !interface.is_link_local() && discovery::Scope::Lan.admits(&interface.name, interface.ip())
+    });
+    !interfaces.is_empty() && interfaces.iter().all(|interface| interface.ip().is_ipv6())
 }
 
 fn clock() -> ClockFacts {

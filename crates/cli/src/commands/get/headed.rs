@@ -2,15 +2,18 @@
 //! So a key that is deleted before then leaves nothing on stdout.
 
 use std::{
-    io::{self, Write as _},
+    io,
     pin::Pin,
     task::{Context, Poll},
 };
 
 use tokio::io::AsyncWrite;
 
-use crate::{files::source::ReadSource, terminal::console::Console};
-use client::{Client, Error, Meta, Sink, standard};
+use crate::{
+    files::source::ReadSource,
+    terminal::{console::Console, stdout},
+};
+use client::{Client, Error, Meta, Sink};
 
 /// Writes `head` to stdout, and then streams the key's value to `body`. Returns `None`, and writes nothing, if
 /// the key is gone. Fails if the value is lost after its first byte.
@@ -45,9 +48,7 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for HeadedWriter<'_, W> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         if !self.unwritten_head.is_empty() {
-            let mut stdout = standard::stdout()?;
-            stdout.write_all(std::mem::take(&mut self.unwritten_head))?;
-            atomic_file::close(stdout)?;
+            stdout::write(std::mem::take(&mut self.unwritten_head))?;
         }
         Pin::new(&mut self.body).poll_write(context, bytes)
     }

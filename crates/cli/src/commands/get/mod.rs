@@ -3,7 +3,7 @@
 mod headed;
 mod prefix;
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -20,7 +20,7 @@ use crate::{
     json_output,
     operands::{did_you_mean::no_key_message, escaped_key::resolve_key},
     settings::Settings,
-    terminal::{console::Console, escape::escape, text::precise_size},
+    terminal::{console::Console, escape::escape, stdout, text::precise_size},
 };
 use client::{Client, Error, Kind, Sink, Value, standard};
 
@@ -72,7 +72,7 @@ async fn write_pair(
     match value {
         Value::Inline(_, value) if is_raw || is_text(&value) => lines.extend_from_slice(&value),
         Value::Large(_) if is_raw => {
-            let body = tokio::fs::File::from_std(stdout()?);
+            let body = tokio::io::stdout();
             if headed::stream(client, key, &std::mem::take(&mut lines), body, console).await?.is_none() {
                 return Ok(false);
             }
@@ -110,13 +110,10 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
 
 /// Streams a value to stdout, even if the value is binary and stdout is a terminal.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
-    let mut sink = Sink::standard("stdout", stdout()?);
+    let duplicate = standard::stdout().map_err(|error| Error::file("cannot write to stdout", error))?;
+    let mut sink = Sink::standard("stdout", duplicate);
     let meta = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
     Ok(if meta.is_some() { Exit::Done } else { report_absent(key, console) })
-}
-
-fn stdout() -> Result<std::fs::File, Error> {
-    standard::stdout().map_err(|error| Error::file("cannot write to stdout", error))
 }
 
 /// Writes a key, its metadata and its value as one JSON object. A large value is streamed in base64. Returns
@@ -131,7 +128,7 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
             // The value comes first, because its revision is certain only when the value has arrived
             // completely.
             let head = b"{\"value_b64\":\"";
-            let mut base64 = Base64Writer { stdout: stdout()?, rest: Vec::new() };
+            let mut base64 = Base64Writer { rest: Vec::new() };
             let Some(meta) = headed::stream(client, key, head, &mut base64, console).await? else {
                 return Ok(false);
             };
@@ -147,7 +144,6 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
 
 /// Encodes bytes as base64 while they arrive, and writes them to stdout.
 struct Base64Writer {
-    stdout: std::fs::File,
     /// The last bytes, which do not fill a group of three. At the end, the caller must encode them.
     rest: Vec<u8>,
 }
@@ -162,7 +158,7 @@ impl AsyncWrite for Base64Writer {
         let aligned = self.rest.len() / 3 * 3;
         let text = STANDARD.encode(&self.rest[..aligned]);
         self.rest.drain(..aligned);
-        self.stdout.write_all(text.as_bytes())?;
+        stdout::write(text.as_bytes())?;
         Poll::Ready(Ok(bytes.len()))
     }
 

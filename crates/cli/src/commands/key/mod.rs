@@ -14,6 +14,7 @@ use self::args::{KeyRole, NewKey, RevokeKey};
 use crate::{
     connect::connect,
     exit::Exit,
+    ipv6_hint,
     operands::{access_key, did_you_mean},
     settings::Settings,
     terminal::{console::Console, quote::quote, text::clean},
@@ -61,13 +62,15 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
         None => console.object(&json::NewKey::from(&new_key)),
         Some(examples) => show(&new_key, examples, console),
     };
+    ipv6_hint::show("http", &new_key.addresses, console).await;
+
     let id = &new_key.key.id;
     let not_printed = |error: Error| Error {
         message: format!("the access key {id} was created, but {}", error.message),
         next: format!("nobody has its secret: `rusty-kv key revoke {id}` removes it"),
         ..error
     };
-    printed.map(|()| Exit::Done).map_err(not_printed)
+    printed.and_then(|()| console.finish()).map(|()| Exit::Done).map_err(not_printed)
 }
 
 /// Turns `--prefix` into a key prefix. `cams` becomes `cams/`, so that it covers no other bucket whose name

@@ -8,6 +8,7 @@ use crate::{
     commands::camera::setup::CameraSetup,
     connect::connect,
     exit::Exit,
+    ipv6_hint,
     operands::access_key,
     settings::Settings,
     terminal::{console::Console, text::clean},
@@ -51,6 +52,8 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
         }
         show(&new_key, &examples, console)
     };
+    ipv6_hint::show("http", &new_key.addresses, console).await;
+    let printed = printed.and_then(|()| console.finish());
 
     // Other commands end silently at a closed pipe. Here it is an error, because the secret may be lost.
     let unread = || Error::new(Kind::File, "the reader of stdout has gone", "");

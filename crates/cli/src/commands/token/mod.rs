@@ -71,7 +71,10 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
 
     let id = id_of(&response.token);
     if console.is_json() {
-        console.object(&json!({"token": response.token, "id": id})).map_err(with_revoke_hint(&id))?;
+        console
+            .object(&json!({"token": response.token, "id": id}))
+            .and_then(|()| console.finish())
+            .map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
 
@@ -80,7 +83,7 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
     } else {
         join_line(&response.token, console)
     };
-    console.data(line.as_bytes()).map_err(with_revoke_hint(&id))?;
+    console.data(line.as_bytes()).and_then(|()| console.finish()).map_err(with_revoke_hint(&id))?;
     console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
     Ok(Exit::Done)
 }
@@ -111,11 +114,12 @@ async fn new_for_cloud_init(
     if console.is_json() {
         console
             .object(&json!({"token": token, "id": id, "user_data": user_data}))
+            .and_then(|()| console.finish())
             .map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
 
-    console.data(user_data.as_bytes()).map_err(with_revoke_hint(&id))?;
+    console.data(user_data.as_bytes()).and_then(|()| console.finish()).map_err(with_revoke_hint(&id))?;
     console.message(
         "append this to the file user-data on the card's boot partition, before its first boot; replacing \
          that file would drop the user and the SSH keys that Raspberry Pi Imager has put there",

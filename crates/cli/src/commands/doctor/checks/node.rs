@@ -1,5 +1,7 @@
 //! Checks the node of this machine: whether it runs, what it waits for, and how well its disk copes.
 
+use std::net::Ipv4Addr;
+
 use proto::v1::{Role, StatusResponse};
 use rules::health::{
     Condition,
@@ -32,6 +34,7 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
         configuration(node),
         service,
         port(node),
+        http_without_ipv4(facts, node),
         status_reply(node),
         disk,
         free_space(node),
@@ -66,6 +69,25 @@ fn configuration(node: &LocalNode) -> Option<Finding> {
                 Finding::broken(CHECK, detail, "The node does not start with it.", next)
             }
         }
+    })
+}
+
+/// Reports an HTTP listener for IPv4 on a board that has only IPv6. The finding is ok, because a cluster that
+/// serves only the command line needs no HTTP.
+fn http_without_ipv4(facts: &Facts, node: &LocalNode) -> Option<Finding> {
+    let http = node.config.as_ref()?.as_ref().ok()?.http?;
+    if !facts.machine.as_ref()?.has_only_ipv6 || http.ip() != Ipv4Addr::UNSPECIFIED {
+        return None;
+    }
+
+    let port = http.port();
+    Some(Finding {
+        advice: format!("Cameras and browsers cannot connect until network.http is \"[::]:{port}\"."),
+        next: format!(
+            "printf '[network]\\nhttp = \"[::]:{port}\"\\n' | sudo tee /etc/rusty-kv/conf.d/http.toml && \
+             sudo systemctl restart rusty-kv"
+        ),
+        ..Finding::ok("configuration", "HTTP listens only for IPv4, but this board has no IPv4 address")
     })
 }
 
@@ -345,6 +367,24 @@ mod tests {
         let mut facts = board(pi4());
         change(facts.node.as_mut().unwrap());
         run_checks(&facts)
+    }
+
+    #[test]
+    fn a_board_without_ipv4_is_told_the_http_setting() {
+        for (has_only_ipv6, http, is_told) in [
+            (true, "0.0.0.0:50080", true),
+            (true, "[::]:50080", false),
+            (true, "127.0.0.1:50080", false),
+            (false, "0.0.0.0:50080", false),
+        ] {
+            let mut facts = board(pi4());
+            facts.machine.as_mut().unwrap().has_only_ipv6 = has_only_ipv6;
+            let config = Config { http: http.parse().ok(), ..Config::default() };
+            facts.node.as_mut().unwrap().config = Some(Ok(config));
+
+            let names_setting = |finding: &Finding| finding.advice.contains("network.http is \"[::]:50080\"");
+            assert_eq!(run_checks(&facts).iter().any(names_setting), is_told, "{has_only_ipv6} {http}");
+        }
     }
 
     #[test]
