@@ -1,6 +1,6 @@
 # Builds the Debian packages for the boards into dist/, on any computer with Docker (docs/building.md):
 #
-#     docker build --output dist .
+#     mkdir -p dist && docker build --output dist .
 #
 # For an image that runs a node, see docs/containers.md.
 

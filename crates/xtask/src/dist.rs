@@ -14,7 +14,7 @@ use crate::jobs;
 use crate::manuals;
 use crate::notices;
 use crate::packages::{self, Package};
-use crate::release_build::{self, Compilers, FIRST_BUILD_MINUTES, PROGRAMS, ReleaseBuild};
+use crate::release_build::{self, Compilers, DOCKER_BUILD, FIRST_BUILD_MINUTES, PROGRAMS, ReleaseBuild};
 use crate::shell;
 use crate::workspace::{self, Profile};
 
@@ -28,6 +28,8 @@ pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     let build = ReleaseBuild::new(arch)?;
     announce(&build);
     let out = std::path::absolute(out.unwrap_or_else(dir)).map_err(|error| format!("--out: {error}"))?;
+    install_packages(&build)
+        .map_err(|error| format!("{error}\nThe Dockerfile needs none of them: {DOCKER_BUILD}"))?;
     build_into(&build, &out)?;
     print_next_step(arch, &out);
     Ok(())
@@ -80,11 +82,16 @@ fn announce(build: &ReleaseBuild) {
     println!();
 }
 
+/// Installs the missing Debian packages for building and packing.
+fn install_packages(build: &ReleaseBuild) -> Result<(), String> {
+    packages::install_missing(packaging_tools(build.arch))?;
+    build.install_packages()
+}
+
 /// Builds the programs and packs them. The packages replace those of the same architecture in `dist`.
 pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
     // Install the tools first, so that a failure is noticed before the long build.
-    packages::install_missing(packaging_tools(build.arch))?;
-    build.install_packages()?;
+    install_packages(build)?;
     CARGO_DEB.install()?;
 
     build.run()?;

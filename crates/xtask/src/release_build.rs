@@ -21,6 +21,9 @@ use crate::workspace;
 pub const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
 /// The time from an empty target directory to the packages, on two cores of a PC.
 pub const FIRST_BUILD_MINUTES: u64 = 45;
+/// The command that builds the packages with the Dockerfile. If Docker had to create `dist`, only root could
+/// read it after sudo.
+pub const DOCKER_BUILD: &str = "mkdir -p dist && sudo docker build --output dist .";
 
 /// The toolchain that builds the programs.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -77,9 +80,10 @@ impl ReleaseBuild {
         if is_debian_12() {
             return Ok(ReleaseBuild { arch, compilers: Compilers::Debian12 });
         }
-        Err("this needs Debian 12, or a `docker version` that works without sudo; for Podman, install podman-docker. \
-             Nothing was built.\nThis works without either: sudo docker build --output dist ."
-            .into())
+        Err(format!(
+            "this needs Debian 12, or a `docker version` that works without sudo; for Podman, install podman-docker. \
+             Nothing was built.\nThis works without either: {DOCKER_BUILD}"
+        ))
     }
 
     /// The Debian packages that this machine needs.

@@ -23,6 +23,18 @@ fn demo_stops_without_apt_or_sudo() {
 }
 
 #[test]
+fn dist_without_apt_names_the_dockerfile() {
+    let (output, calls) = run_with_only(&["cargo"], &["dist"]);
+
+    assert!(!output.status.success());
+    let message = String::from_utf8_lossy(&output.stderr);
+    for words in ["no apt", "Dockerfile", "mkdir -p dist && sudo docker build --output dist ."] {
+        assert!(message.contains(words), "{message}");
+    }
+    assert_eq!(calls, "");
+}
+
+#[test]
 fn tests_name_the_packages_and_still_run_cargo() {
     let (output, calls) = run_with_only(&["cargo"], &["test", "unit"]);
 
