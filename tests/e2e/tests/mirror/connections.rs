@@ -16,6 +16,8 @@ use super::{
 
 const PICTURES: usize = 4;
 const CONNECTIONS_MAX: usize = 4;
+/// Large enough to be streamed, beside the pictures.
+const VIDEO_BYTES: u64 = 13 << 20;
 
 /// Points the remote `nas:` at a new listener.
 async fn intercept_remote(home: &Home) -> TcpListener {
@@ -91,6 +93,26 @@ async fn ftp_server_with_one_connection_gets_all_files() {
     let _mirror = home.mirror("nas:", &[]);
     let pictures = async || files_below(&remote.join("rome")).len();
     eventually(LIMIT_S, "all pictures arrive", pictures, |count| *count == PICTURES).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn video_keeps_the_only_connection_beside_a_save_and_a_picture() {
+    let mut home = Home::new("mirror-video", 1).await;
+    let remote = home.empty_folder();
+    let (_server, server_port) = serve_ftp(&home, &remote).await;
+    tokio::spawn(forward_limited(intercept_remote(&home).await, server_port, Semaphore::new(1).into()));
+    home.store("rome/1.jpg", 1_000);
+    home.store("rome/2.mp4", VIDEO_BYTES);
+
+    let _mirror = home.mirror("nas:", &["--bwlimit", "2M"]);
+    let largest = async || files_below(&remote).iter().map(|(_, meta)| meta.len()).max();
+    eventually(LIMIT_S, "the video is on its way", largest, |bytes| *bytes > Some(1_000)).await;
+    home.store("rome/3.jpg", 1_000);
+
+    let files = async || files_below(&remote.join("rome")).len();
+    eventually(LIMIT_S, "all files arrive", files, |count| *count == 3).await;
+    assert_eq!(files_below(&remote.join(PARTS)).len(), 0, "a transfer was cancelled");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -29,6 +29,8 @@ use client::{Client, Error, Kind};
 
 /// Each board looks for the marker at least this often.
 pub const CHECK_PERIOD: Duration = Duration::from_hours(1);
+const OTHER_COPY: &str = "this machine does not find the mirror's copy: the remote was emptied or exchanged, or the \
+                          settings lead elsewhere";
 
 /// The checks of one mirror, against the remote as this board sees it.
 #[derive(Clone, Copy)]
@@ -167,7 +169,7 @@ impl Audit<'_> {
         }
 
         let Some((file, comparison)) = self.compare_recent_file(&stored).await? else { return Ok(false) };
-        if self.require_copy(&stored).await? != CopyIdentity::Same {
+        if self.identify(&stored).await? != CopyIdentity::Same {
             return Ok(true);
         }
 
@@ -214,10 +216,17 @@ impl Audit<'_> {
         })
     }
 
-    /// Records which copy this board sees, and fails if it is known to be another one than the mirror's.
+    /// Fails if this board sees another copy than the mirror's, and otherwise records that it is not stray.
+    ///
+    /// A transfer may hide the marker, so the board is recorded as stray only by `check_as_spare`, which
+    /// follows when its worker has ended.
     async fn require_copy(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
-        let identity = self.identify_and_record(stored).await?;
-        if identity == CopyIdentity::Other { Err(self.other_copy()) } else { Ok(identity) }
+        let identity = self.identify(stored).await?;
+        if identity == CopyIdentity::Other {
+            return Err(self.other_copy());
+        }
+        self.record_identity(stored, identity).await?;
+        Ok(identity)
     }
 
     async fn identify_and_record(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
@@ -234,8 +243,7 @@ impl Audit<'_> {
     pub fn other_copy(&self) -> Error {
         Error::new(
             Kind::NotExecuted,
-            "this machine does not find the mirror's copy: the remote was emptied or exchanged, or the settings lead \
-             elsewhere",
+            OTHER_COPY,
             format!(
                 "if another board finds the copy, take its settings. Otherwise check the remote, and test the \
                  password. If both are right, accept the copy as it is with `sudo rusty-kv mirror adopt {}`, \
@@ -309,6 +317,11 @@ impl Audit<'_> {
         }
         Ok(files)
     }
+}
+
+/// Returns whether the error comes from [`Audit::other_copy`].
+pub fn is_other_copy(error: &Error) -> bool {
+    error.message == OTHER_COPY
 }
 
 /// Picks the newest file, but prefers a small recent one to a large one: a picture is cheaper to read than a

@@ -20,7 +20,7 @@ use super::{
     disk::LocalDisk,
     proof::CopyIdentity,
     rclone::{Rclone, refused_pause},
-    rclone_log::is_refused,
+    rclone_log::{is_refused, is_remote_error},
     record,
     remote::Remote,
     worker::MirrorWorker,
@@ -248,7 +248,7 @@ impl<'a> Candidate<'a> {
         let mut work = Box::pin(worker.run());
         let reason = tokio::select! {
             outcome = &mut work => return outcome.map(|()| ReleaseReason::Stopped),
-            held = self.hold(lock, is_stray) => held.map(|()| ReleaseReason::MarkerFound)?,
+            held = self.hold(lock, is_stray, &worker) => held.map(|()| ReleaseReason::MarkerFound)?,
             _ = stop => ReleaseReason::Stopped,
         };
 
@@ -272,11 +272,21 @@ impl<'a> Candidate<'a> {
 
     /// Holds the lock, and fails when its lease is about to expire. Returns `Ok` only for a stray process,
     /// once it or another process finds the marker.
-    async fn hold(&self, lock: &mut Option<Box<Lock>>, is_stray: bool) -> Result<(), Error> {
+    async fn hold(
+        &self,
+        lock: &mut Option<Box<Lock>>,
+        is_stray: bool,
+        worker: &MirrorWorker<'_>,
+    ) -> Result<(), Error> {
         loop {
-            let is_still_stray = tokio::select! {
-                result = async { sleep(STRAY_PERIOD).await; self.check_stray().await }, if is_stray => result?,
+            let check = tokio::select! {
+                result = async { sleep(STRAY_PERIOD).await; self.check_stray().await }, if is_stray => result,
                 error = expiry(lock.as_deref()) => return Err(error),
+            };
+            let is_still_stray = match check {
+                // The transfer may have the server's only connection.
+                Err(error) if is_remote_error(&error) && worker.is_sending() => true,
+                check => check?,
             };
             if !is_still_stray {
                 return Ok(());

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::terminal::text::clean;
 use client::{Error, Kind};
 
-/// The start of every `remote_error` message, by which `is_refused` recognizes one.
+/// The start of every `remote_error` message, by which `is_remote_error` recognizes one.
 const REMOTE_FAILS: &str = "the remote fails";
 
 /// The outcome of an attempt to send a file.
@@ -137,10 +137,13 @@ pub fn remote_error(why: &str) -> Error {
     Error::new(Kind::NotExecuted, format!("{REMOTE_FAILS}: {why}"), "")
 }
 
+pub fn is_remote_error(error: &Error) -> bool {
+    error.message.starts_with(REMOTE_FAILS)
+}
+
 /// Returns whether a firewall may have refused the connection, or may count it as a failed login.
 pub fn is_refused(error: &Error) -> bool {
-    error.message.starts_with(REMOTE_FAILS)
-        && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
+    is_remote_error(error) && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
 }
 
 /// Returns whether rclone's message says that it cannot reach an SFTP, SMB or FTP server, or cannot log in.

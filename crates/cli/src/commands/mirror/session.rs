@@ -38,7 +38,7 @@ use client::Error;
 /// How long an unused daemon lives, so that a board that only waits for the mirror's lock keeps no rclone in
 /// memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// The age at which a daemon is replaced. The new one also reads changed settings.
+/// The age at which a daemon is replaced, once no request uses it. The new one also reads changed settings.
 const LIFETIME: Duration = Duration::from_hours(1);
 /// The lifetime for a local disk, which has no logins to save.
 const LOCAL_LIFETIME: Duration = Duration::from_secs(30);
@@ -99,7 +99,7 @@ pub struct Session {
     disk: Option<Arc<LocalDisk>>,
     /// The daemon to use. The lock is held while one starts.
     current: Mutex<StartedDaemon>,
-    /// Whether a request has succeeded since `started_at` of that daemon.
+    /// Whether a request has succeeded, with that daemon or with one that was ended only to be replaced.
     has_logged_in: Cell<bool>,
     turns: Turns,
     spares: SpareConnections,
@@ -308,22 +308,28 @@ impl Session {
         let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
         let mut current = self.current.lock().await;
         let is_too_old = current.started_at.elapsed() >= lifetime;
+        // The server may have no connection left for a second daemon, so the old one must end first.
+        let is_connected = !self.is_local() && self.spares.has_running_request();
         if let Some(daemon) = current.daemon.upgrade()
-            && !is_too_old
+            && (!is_too_old || is_connected)
         {
             return Ok(daemon);
         }
+        let was_running = current.daemon.strong_count() > 0;
+        self.idle_timer.take();
 
         let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
         current.daemon = Arc::downgrade(&daemon);
 
-        // Closing spare connections keeps what is known about the server's limit. Otherwise each burst would
-        // take a refused connection for a failed login.
+        // A planned replacement remembers the login, or a refused connection would count as a failed one.
+        // Closing spare connections also keeps what is known about the server's limit.
         let has_closed_spares = self.spares.close_at().is_some_and(|time| time <= Instant::now());
         self.spares.reset();
+        if !was_running && !has_closed_spares {
+            self.has_logged_in.set(false);
+        }
         if is_too_old || !has_closed_spares {
             current.started_at = Instant::now();
-            self.has_logged_in.set(false);
             self.turns.restore();
         }
         Ok(daemon)

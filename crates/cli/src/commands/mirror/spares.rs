@@ -42,9 +42,13 @@ impl SpareConnections {
 
     pub fn end_request(&self, request: RunningRequest, now: Instant) {
         drop(request);
-        if self.is_enabled && Arc::strong_count(&self.running) > 1 {
+        if self.is_enabled && self.has_running_request() {
             self.last_overlap_at.set(Some(now));
         }
+    }
+
+    pub fn has_running_request(&self) -> bool {
+        Arc::strong_count(&self.running) > 1
     }
 
     /// Returns when the spare connections are to be closed; `None` if there are none.

@@ -9,6 +9,11 @@
 //!
 //! The position is saved at most once a minute, so the next worker repeats that minute. The leader raises
 //! `mirror-behind` from the saved position and the lock alone.
+//!
+//! An error ends the worker, and so cancels its transfers. Therefore a check, a save or a batch that fails
+//! while another file is in transit is tried again instead.
+
+mod lanes;
 
 use std::{
     cell::{Cell, RefCell},
@@ -19,15 +24,21 @@ use std::{
 use proto::v1::{
     ListWrittenFilesResponse as Page, Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile,
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep},
+};
 
+use self::lanes::Lanes;
 use super::{
-    audit::{Audit, CHECK_PERIOD},
+    audit::{Audit, CHECK_PERIOD, is_other_copy},
     batch::{BatchSender, STAGED_MAX_BYTES},
     position::{complete, newest_gap},
     proof::{is_recent_file, now_ms},
+    rclone::refused_pause,
+    rclone_log::is_refused,
     record,
-    remote::sync_disks,
+    remote::{RemoteAccess, sync_disks},
 };
 use crate::terminal::{console::Console, escape::escape, text::counted};
 use client::{Client, Error};
@@ -47,12 +58,15 @@ pub struct MirrorWorker<'a> {
     client: &'a Client,
     audit: Audit<'a>,
     sender: BatchSender<'a>,
+    lanes: Lanes,
     console: &'a Console,
     settings: MirrorSettings,
     /// The id that the copy had when the worker started. A save fails if it has changed.
     copy_id: u64,
     is_stray: bool,
     position: RefCell<MirrorPosition>,
+    /// The receipts that no save has confirmed yet; see [`Audit::save`].
+    receipts: RefCell<Vec<String>>,
     /// Whether files were written or sent since the position was saved.
     is_changed: Cell<bool>,
     /// The revision at which the backlog continues, downwards. `u64::MAX` starts a new pass.
@@ -91,9 +105,11 @@ impl<'a> MirrorWorker<'a> {
             client: audit.client,
             audit,
             sender: BatchSender::new(audit.client, audit.remote, &audit.settings.prefix),
+            lanes: Lanes::default(),
             console,
             settings: stored.settings.unwrap_or_default(),
             position: position.into(),
+            receipts: RefCell::default(),
             is_changed: false.into(),
             cursor: u64::MAX.into(),
             failing_since: None.into(),
@@ -118,6 +134,11 @@ impl<'a> MirrorWorker<'a> {
         self.is_stopping.set(true);
     }
 
+    /// Returns whether a file is in transit.
+    pub fn is_sending(&self) -> bool {
+        self.lanes.is_busy()
+    }
+
     /// Saves the position in the cluster if it has changed. A stray worker only syncs the local disks.
     pub async fn save(&self) -> Result<(), Error> {
         if !self.is_changed.replace(false) {
@@ -125,14 +146,18 @@ impl<'a> MirrorWorker<'a> {
         }
 
         let position = self.position.borrow().clone();
-        let receipts = self.sender.take_receipts();
+        let new_receipts = self.sender.take_receipts();
         if self.is_stray {
             sync_disks().await;
             return Ok(());
         }
 
-        let has_sent = !receipts.is_empty();
-        self.audit.save(self.copy_id, position, receipts).await?;
+        // Keep the receipts until a save succeeds, or the next one would count their files as sent unseen.
+        self.receipts.borrow_mut().extend(new_receipts);
+        let receipts = self.receipts.borrow().clone();
+        self.audit.save(self.copy_id, position, receipts).await.inspect_err(|_| self.is_changed.set(true))?;
+
+        let has_sent = !self.receipts.take().is_empty();
         self.has_saved.update(|has_saved| has_saved || has_sent);
         Ok(())
     }
@@ -142,16 +167,30 @@ impl<'a> MirrorWorker<'a> {
         let mut checked_at = Instant::now();
         while self.pause(POLL_PERIOD).await {
             if !self.is_stray && checked_at.elapsed() >= CHECK_PERIOD {
-                self.audit.check_as_worker().await?;
+                self.retry_until_idle(async || self.audit.check_as_worker().await).await?;
                 checked_at = Instant::now();
             }
 
             if self.is_changed.get() {
-                self.save().await?;
+                self.retry_until_idle(async || self.save().await).await?;
                 self.pause(SAVE_PERIOD).await;
             }
         }
         Ok(())
+    }
+
+    /// Runs a check or a save, and fails only if that still fails when no file is in transit.
+    async fn retry_until_idle(&self, job: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
+        // Without lookups, a later save could not tell which files went to the other copy meanwhile.
+        let is_final =
+            |error: &Error| is_other_copy(error) && self.audit.remote.access() != RemoteAccess::Read;
+        let report = |error: &Error| {
+            // To rclone, an FTP folder that cannot be listed is empty.
+            let why =
+                if is_other_copy(error) { "the remote does not show the marker" } else { &error.message };
+            self.warn_once(why, &format!("cannot check the copy for now, but the transfer goes on: {why}"));
+        };
+        Box::pin(self.lanes.retry_until_idle(job, is_final, report)).await
     }
 
     /// Reads a sent file back whenever that is due. A failure is only printed, so that it does not stop new
@@ -196,7 +235,7 @@ impl<'a> MirrorWorker<'a> {
             if let Some((range, files)) = first_batch(page, NEW_BATCH_BYTES, staged_bytes) {
                 let (large, small): (Vec<_>, Vec<_>) =
                     files.into_iter().partition(|file| file.size > STAGED_MAX_BYTES);
-                let mut unsent = self.send(&small).await?;
+                let mut unsent = self.send(&self.lanes.new, &small).await?;
                 unsent.extend(large.iter().map(|file| file.revision));
                 complete(&mut self.position.borrow_mut(), range, &unsent);
                 self.is_changed.update(|is_changed| is_changed || has_writes);
@@ -240,7 +279,7 @@ impl<'a> MirrorWorker<'a> {
             files.retain(|file| !self.is_stray || is_recent_file(file, now_ms()));
 
             self.cursor.set(range.after);
-            let unsent = self.send(&files).await?;
+            let unsent = self.send(&self.lanes.backlog, &files).await?;
             complete(&mut self.position.borrow_mut(), range, &unsent);
 
             let is_progress = files.is_empty() || unsent.len() < files.len();
@@ -253,9 +292,30 @@ impl<'a> MirrorWorker<'a> {
         Ok(())
     }
 
-    /// Sends a batch, and returns the revisions of the files that failed. Returns an error if the cluster
-    /// fails, or the remote as a whole.
-    async fn send(&self, files: &[WrittenFile]) -> Result<Vec<u64>, Error> {
+    /// Sends a batch on `lane`, and returns the revisions of the files that failed. While the other lane is
+    /// busy, an error only fails this batch.
+    async fn send(&self, lane: &Mutex<()>, files: &[WrittenFile]) -> Result<Vec<u64>, Error> {
+        if files.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let held = lane.lock().await;
+        let result = self.send_batch(files).await;
+        drop(held);
+
+        match result {
+            Err(error) if self.lanes.is_busy() => {
+                self.warn_unsent(files.len(), &files[0], &error.message);
+                self.pause(if is_refused(&error) { refused_pause() } else { FAILURE_PAUSE }).await;
+                Ok(files.iter().map(|file| file.revision).collect())
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the revisions of the files that failed, or an error if the cluster fails, or the remote as a
+    /// whole.
+    async fn send_batch(&self, files: &[WrittenFile]) -> Result<Vec<u64>, Error> {
         let failures = self.sender.send(files).await?;
         if failures.len() < files.len() {
             self.failing_since.set(None);
@@ -266,14 +326,23 @@ impl<'a> MirrorWorker<'a> {
                 self.failing_since.update(|since| since.or(Some(Instant::now())));
                 self.audit.remote.probe().await?;
             }
-            if self.last_warning.replace(why.clone()) != *why {
-                let count = counted(failures.len() as u64, "file");
-                let key = escape(&file.key);
-                self.console.warn(&format!("rusty-kv: cannot send {count} for now, such as {key}: {why}"));
-            }
+            self.warn_unsent(failures.len(), file, why);
         }
 
         Ok(failures.iter().map(|(file, _)| file.revision).collect())
+    }
+
+    fn warn_unsent(&self, count: usize, example: &WrittenFile, why: &str) {
+        let count = counted(count as u64, "file");
+        let key = escape(&example.key);
+        self.warn_once(why, &format!("cannot send {count} for now, such as {key}: {why}"));
+    }
+
+    /// Prints `warning`, unless the previous one had the same reason.
+    fn warn_once(&self, why: &str, warning: &str) {
+        if self.last_warning.replace(why.into()) != why {
+            self.console.warn(&format!("rusty-kv: {warning}"));
+        }
     }
 
     /// Sleeps for `time`. Returns false, possibly early, if the worker is to stop.
