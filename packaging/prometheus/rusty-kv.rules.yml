@@ -73,6 +73,15 @@ groups:
             Delete files, or limit a bucket with `sudo rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
             disk.
 
+      - alert: RustyKvClusterSplit
+        expr: max by (subject) (rusty_kv_alert{alert="cluster-split"})
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "Since a recovery, two clusters named {{ $labels.subject }} store separately"
+          description: >-
+            `sudo rusty-kv alerts` names the boards that must join the other cluster, and the commands.
+
       - alert: RustyKvDataInMemory
         expr: max by (subject) (rusty_kv_alert{alert="data-in-memory"})
         for: 0m

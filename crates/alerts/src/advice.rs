@@ -62,6 +62,12 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         Condition::StatesDiffer => {
             "Stop writing, keep every data directory as it is, and report this: it is a bug, or faulty memory."
         }
+        Condition::ClusterSplit => {
+            "Joining erases the files that only the joining boards have, so first run \
+             `sudo rusty-kv backup --stale DIR` on one of them, with DIR on another disk. Then run \
+             `sudo rusty-kv token new` on the cluster that stays, and `sudo rusty-kv cluster join TOKEN` on each of \
+             them. For an open cluster, see \"Boards that return\" in recovery.md."
+        }
         Condition::MemberSuspect => &format!(
             "Replace its card, unless you restored it from an image, and keep the old one until the cluster is \
              healthy. The board returns as a new node, which \

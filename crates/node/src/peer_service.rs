@@ -34,7 +34,7 @@ use crate::{
         stream::{Reply, ResponseStream, response_stream},
         traffic::Incoming,
     },
-    peers::listen,
+    peers::{listen, suspect_split},
     requests::{blocking, member, read_state},
     retention::space_report,
     security::caller::{Caller, ProvenIdentity},
@@ -172,14 +172,24 @@ impl raft_server::Raft for RaftService {
     async fn identify(&self, request: Request<wire::IdentifyRequest>) -> Reply<wire::IdentifyResponse> {
         let caller = Caller::of(&request);
         let remote = caller.remote;
+        let identity = request.into_inner().me.map(crate::convert::identity_from_wire).transpose();
+
+        // This comes before the refusal of removed nodes, which the old boards of a recovered cluster are.
+        if let (Some(remote), Ok(Some(identity))) = (remote, &identity)
+            && caller.is_node(identity.id).is_ok()
+        {
+            let is_certified = matches!(caller.proven, ProvenIdentity::Node(_));
+            let address = SocketAddr::new(remote.ip(), identity.port).into();
+            suspect_split(&self.node, address, identity, is_certified);
+        }
+
         match &caller.proven {
             ProvenIdentity::Open => {}
             ProvenIdentity::Node(id) => self.check_not_removed(&caller, *id).await?,
             _ => self.check_caller(&caller, self.node.id)?,
         }
 
-        if let Some(identity) = request.into_inner().me {
-            let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
+        if let Some(identity) = identity.map_err(malformed)? {
             self.check_caller(&caller, identity.id)?;
             // A clone may have heard this node's announcement, while this node has missed the clone's.
             if let Some(remote) = remote

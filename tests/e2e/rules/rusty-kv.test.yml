@@ -32,6 +32,7 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="member-suspect",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-full",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="data-in-memory",subject="pi2",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="cluster-split",subject="home",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="card-cloned",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="snapshot-no-space",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="snapshot-too-slow",subject="pi2",severity="warning"}', values: "1x60"}
@@ -84,6 +85,7 @@ tests:
           - {labels: '{alertname="RustyKvDiskLow"}', value: 1}
           - {labels: '{alertname="RustyKvDiskFull"}', value: 1}
           - {labels: '{alertname="RustyKvDataInMemory"}', value: 1}
+          - {labels: '{alertname="RustyKvClusterSplit"}', value: 1}
           - {labels: '{alertname="RustyKvCardCloned"}', value: 1}
           - {labels: '{alertname="RustyKvSnapshotNoSpace"}', value: 1}
           - {labels: '{alertname="RustyKvSnapshotTooSlow"}', value: 1}

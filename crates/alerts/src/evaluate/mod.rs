@@ -13,6 +13,7 @@ mod data;
 mod full_disks;
 mod overview;
 mod refusals;
+mod split;
 #[cfg(test)]
 mod tests;
 mod uploads;
@@ -31,6 +32,7 @@ pub fn evaluate(facts: &ClusterFacts) -> Report {
         clones::evaluate(&mut verdicts, board.id, &board.name);
     }
     cluster::evaluate(&mut verdicts, &boards);
+    split::evaluate(&mut verdicts);
     uploads::evaluate(&mut verdicts, &boards);
     // This comes last, because a camera gets no alert for refusals that an alert above explains.
     data::evaluate(&mut verdicts);

@@ -4,6 +4,7 @@ mod clones;
 mod failover;
 mod half_working;
 mod refusals;
+mod split;
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -32,7 +32,7 @@ use config::FailoverConfig;
 use raft::NodeId;
 use tokio::sync::watch;
 
-use super::{Address, CloneSuspects, PeerStreams};
+use super::{Address, CloneSuspects, PeerStreams, SplitSuspects};
 use crate::convert::Identity;
 
 /// The most addresses that are kept, including proven ones.
@@ -86,6 +86,7 @@ pub struct AddressBook {
     /// Nodes to which this node's stream is up.
     pub streams: Arc<PeerStreams>,
     pub(crate) clones: CloneSuspects,
+    pub(crate) split: SplitSuspects,
     /// Counts changes, so that other tasks can wait for one.
     changes: watch::Sender<u64>,
 }
@@ -149,6 +150,7 @@ impl AddressBook {
             state: Mutex::default(),
             streams: Arc::default(),
             clones: CloneSuspects::default(),
+            split: SplitSuspects::default(),
             changes: watch::Sender::new(0),
         }
     }

@@ -4,10 +4,12 @@ mod address;
 mod book;
 mod cache;
 mod clones;
+mod split;
 mod streams;
 
 pub use address::Address;
 pub use book::{AddressBook, Origin, Speed};
 pub use cache::AddressCache;
 pub(crate) use clones::CloneSuspects;
+pub(crate) use split::{SplitClaim, SplitSuspects};
 pub use streams::PeerStreams;

@@ -227,7 +227,7 @@ pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
 
 /// Opens a channel, with TLS in a closed cluster. Also returns the node that the peer's certificate names, or
 /// `None` in an open cluster. `configure` adjusts the endpoint, and `wrap` wraps the TCP socket.
-async fn connect<S: dial::Socket>(
+pub(super) async fn connect<S: dial::Socket>(
     tls: &Tls,
     address: &Address,
     configure: impl FnOnce(Endpoint) -> Endpoint,

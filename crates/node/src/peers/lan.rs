@@ -7,7 +7,7 @@ use std::{
     convert::Infallible,
     net::{Ipv6Addr, SocketAddr},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use config::Listen;
@@ -17,10 +17,11 @@ use raft::NodeId;
 use super::{
     clones,
     shared_name::{self, floating_address},
+    split::is_namesake,
 };
 use crate::{
     Node,
-    address_book::{Address, Origin},
+    address_book::{Address, Origin, SplitClaim},
 };
 
 const START_RETRY_PAUSE: Duration = Duration::from_secs(30);
@@ -129,7 +130,14 @@ async fn announce_and_browse(
     loop {
         tokio::select! {
             event = browser.next() => match event {
-                // Nodes of other clusters are ignored.
+                Some(Event::Seen(Sighting { record, addresses })) if is_namesake(node, record.cluster_name.as_str(), record.cluster_id) => {
+                    let id = NodeId(record.node_id);
+                    let claim = SplitClaim { id, name: record.node_name.to_string(), is_certified: false };
+                    for address in addresses {
+                        node.book.split.suspect(address.into(), claim.clone(), Instant::now());
+                    }
+                }
+                // Nodes of clusters with other names are ignored.
                 Some(Event::Seen(Sighting { record, .. })) if node.is_other_cluster(record.cluster_name.as_str(), record.cluster_id) => {}
                 Some(Event::Seen(sighting)) if sighting.record.node_id == node.id.0 => {
                     clones::suspect_announced_addresses(node, sighting.addresses);

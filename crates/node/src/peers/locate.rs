@@ -26,6 +26,7 @@ use tokio::{
 use super::{
     DIAL_TIMEOUT, PeerConnection,
     dial::{dial, record_outcome},
+    suspect_split,
 };
 use crate::{
     Node,
@@ -180,6 +181,7 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
     // An identity that contradicts the certificate counts as no answer.
     match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
         Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
+            suspect_split(node, address.clone(), &identity, proven_id.is_some());
             ProbeResult::Untrusted
         }
         Some(identity) => ProbeResult::Node(identity, speed),

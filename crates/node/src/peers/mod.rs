@@ -11,6 +11,7 @@ mod locate;
 mod name_claim;
 mod polled;
 mod shared_name;
+mod split;
 mod statuses;
 
 pub use clones::watch_for_clones;
@@ -24,4 +25,5 @@ pub use listen::listen;
 pub use locate::{identify, locate};
 pub use polled::PolledConnection;
 pub use shared_name::{holds_shared_address, shared_endpoint};
+pub use split::{suspect_split, watch_for_split};
 pub use statuses::{StatusPoller, status_of};

@@ -29,7 +29,7 @@ use crate::{
     media::picture_index::build_picture_index,
     membership::{features::raise_level_when_supported, replacement::replace_failed_voters},
     objects::expire_uploads,
-    peers::{Link, watch_for_clones},
+    peers::{Link, watch_for_clones, watch_for_split},
     retention::{enforce_bucket_rules, run_expiry_clock},
     settings::publish_local_settings,
     snapshots::{SnapshotFetcher, free_old_data_when_short, guard_transfers},
@@ -151,6 +151,7 @@ fn run(
     tokio::spawn(free_old_data_when_short(node.clone(), cluster_id));
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));
+    tokio::spawn(watch_for_split(node.clone()));
     tokio::spawn(fetch_missing(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));

@@ -71,6 +71,10 @@ conditions! {
     }
     DataLost("data-lost", Critical, AllKeys, KeepsServing) {}
     StatesDiffer("states-differ", Critical, Cluster, KeepsServing) {}
+    ClusterSplit("cluster-split", Critical, Cluster, KeepsServing) {
+        /// How long a node may need after its start to find the other cluster again.
+        pub const SPLIT_SEARCH_S: u64 = 15;
+    }
     MemberSuspect("member-suspect", Critical, Board, DisablesVoter) {}
     DiskFull("disk-full", Critical, Board, DisablesVoter) {
         /// An alert about free space ends 1/n above the threshold at which it began.

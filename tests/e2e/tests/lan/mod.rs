@@ -22,4 +22,5 @@ mod router;
 mod shared_name;
 mod slow_disks;
 mod slow_links;
+mod split;
 mod weak_wifi;

@@ -59,7 +59,7 @@ fn check_of(condition: Condition) -> &'static str {
         NoQuorum | UploadsFailing | DataLost | StatesDiffer | MemberSuspect | MemberBehind | DiskDamaged
         | CameraRefused | CameraSilent | CameraClockWrong | RetentionShort | TrashPurged | MirrorBehind
         | MirrorBroken | CertificateInvalid | CertificateExpiring | CardCloned | SnapshotNoSpace
-        | SnapshotTooSlow | DiskCrowded | HistoryShortened => CHECK,
+        | SnapshotTooSlow | DiskCrowded | HistoryShortened | ClusterSplit => CHECK,
     }
 }
 
