@@ -500,7 +500,7 @@ async fn errors_name_the_nodes_that_hang() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
-async fn removed_board_must_be_wiped() {
+async fn removed_board_returns_as_a_new_node() {
     let mut boards = Boards::up::<3>("out");
     within(90, "the boards come together", boards.close()).await;
 
@@ -544,7 +544,7 @@ async fn removed_board_must_be_wiped() {
     boards.nodes[2].start();
     expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
     let removed = expect_exit(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
-    assert!(removed.contains("card of board3") && removed.contains(" ca rotate --finish"), "{removed}");
+    assert!(removed.contains("erase that one") && removed.contains(" ca rotate --finish"), "{removed}");
 
     // The removed node continues to run but has no authority. A client that contacts it first goes on to the
     // other nodes.
@@ -558,7 +558,7 @@ async fn removed_board_must_be_wiped() {
         &boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]),
         5,
     );
-    assert!(out.contains("was removed") && out.contains(&format!("move {data_dir} away")), "{out}");
+    assert!(out.contains("was removed") && out.contains("add --yes rusty-kv"), "{out}");
 
     boards.nodes[2].stop(Signal::TERM);
     let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
@@ -574,6 +574,12 @@ async fn removed_board_must_be_wiped() {
     let refused = expect_exit(&boards.ask("admin", 0, &["member", "add", &id]), 1);
     assert!(refused.contains("no node is called"), "{refused}");
     expect_exit(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+
+    // With a confirmation, nothing has to be wiped.
+    expect_exit(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
+    let join = ["--addr", &boards.nodes[0].address(), "cluster", "join", &token, "--yes", "rusty-kv"];
+    assert!(expect_exit(&boards.on_board(2, &join), 0).contains("has left its cluster"));
     expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
 }
 
