@@ -15,11 +15,12 @@ use super::{
     batch::BatchSender,
     bucket::has_deletion_rule,
     disk::LocalDisk,
+    machine::sync_disks,
     open::with_mirror,
     proof::CopyIdentity,
     rclone_log::remote_error,
     record,
-    remote::{RemoteAccess, sync_disks},
+    remote::RemoteAccess,
 };
 use crate::{
     exit::Exit,
@@ -80,7 +81,7 @@ pub async fn check_new_copy(
     console: &Console,
 ) -> Result<(), Error> {
     check_other_boards(audit, identity).await?;
-    audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
+    audit.remote.check_disk(LocalDisk::check_without_marker).await?;
     console.warn(TEST_PASSWORD);
     Ok(())
 }

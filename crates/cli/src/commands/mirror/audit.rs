@@ -12,17 +12,18 @@ use proto::v1::{Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile};
 use rustix::system::uname;
 
 use super::{
-    batch::STAGED_MAX_BYTES,
+    bucket::has_files,
     compare::{Comparison, find},
+    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
     names::{is_folder, name_of_file},
     position::covers,
     proof::{
         CopyIdentity, identity_if_absent, is_marker_due, is_read_back_due, is_recent_file, marker_name,
-        now_ms, record_board,
+        record_board,
     },
     rclone_log::remote_error,
     record,
-    remote::{Remote, RemoteAccess, sync_disks},
+    remote::{Remote, RemoteAccess},
 };
 use crate::terminal::escape::escape;
 use client::{Client, Error, Kind};
@@ -36,7 +37,7 @@ const OTHER_COPY: &str = "this machine does not find the mirror's copy: the remo
 #[derive(Clone, Copy)]
 pub struct Audit<'a> {
     pub client: &'a Client,
-    pub remote: &'a Remote<'a>,
+    pub remote: &'a Remote,
     pub settings: &'a MirrorSettings,
 }
 
@@ -62,15 +63,16 @@ impl Audit<'_> {
     /// board that waits for the lock, and of a stray worker.
     pub async fn check_as_spare(&self) -> Result<CopyIdentity, Error> {
         self.remote.probe().await?;
-        match record::fetch(self.client, &self.settings.name).await? {
-            Some(stored) if self.is_ours(&stored) => self.identify_and_record(&stored).await,
+        let Some(stored) = record::fetch(self.client, &self.settings.name).await? else {
+            return Ok(CopyIdentity::Unknown);
+        };
+        if !self.is_ours(&stored) {
             // The boards have different settings. This one may still take over, which starts its own copy
             // from the beginning.
-            Some(stored) => {
-                self.record_identity(&stored, CopyIdentity::Other).await.map(|()| CopyIdentity::Unknown)
-            }
-            None => Ok(CopyIdentity::Unknown),
+            return self.record_identity(&stored, CopyIdentity::Other).await.map(|()| CopyIdentity::Unknown);
         }
+        let identity = self.identify(&stored).await?;
+        self.record_identity(&stored, identity).await.map(|()| identity)
     }
 
     /// Runs the check of the board that holds the lock, and fails if the remote is another copy. Also renews
@@ -82,7 +84,7 @@ impl Audit<'_> {
         let identity = self.require_copy(&stored).await?;
 
         // Delete the parts before writing the marker, because they may have filled the disk.
-        self.remote.rclone.delete_stale_parts().await?;
+        self.remote.delete_stale_parts().await?;
         let mut marker = (proof.copy_id, proof.marked_ms);
         if self.remote.access() != RemoteAccess::Blind
             && (proof.copy_id == 0 || is_marker_due(proof, now_ms()))
@@ -94,8 +96,7 @@ impl Audit<'_> {
         let is_outdated = self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, None, |proof| {
             (proof.copy_id, proof.marked_ms) = marker;
-            proof.is_uncertain |=
-                identity != CopyIdentity::Same || self.remote.access() != RemoteAccess::Read;
+            proof.is_uncertain |= identity != CopyIdentity::Same || !self.remote.can_read();
             proof.is_incomplete |= is_outdated;
             proof.has_matched |= has_matched;
         })
@@ -137,7 +138,7 @@ impl Audit<'_> {
         }
 
         let has_sent = !receipts.is_empty();
-        let can_read = self.remote.access() == RemoteAccess::Read;
+        let can_read = self.remote.can_read();
         if has_sent && can_read {
             let marker = stored.proof.as_ref().and_then(marker_name);
             if !self.remote.has_all(&Vec::from_iter(receipts.into_iter().chain(marker))).await? {
@@ -164,7 +165,7 @@ impl Audit<'_> {
     pub async fn read_back(&self) -> Result<bool, Error> {
         let stored = self.stored().await?;
         let is_due = stored.proof.as_ref().is_some_and(|proof| is_read_back_due(proof, now_ms()));
-        if !is_due || self.remote.access() != RemoteAccess::Read {
+        if !is_due || !self.remote.can_read() {
             return Ok(true);
         }
 
@@ -203,7 +204,7 @@ impl Audit<'_> {
             });
         }
 
-        if self.remote.access() != RemoteAccess::Read {
+        if !self.remote.can_read() {
             return Ok(CopyIdentity::Unknown);
         }
         // Without a marker, as with a position saved by version 0.4.0, a sent file identifies the copy.
@@ -225,12 +226,6 @@ impl Audit<'_> {
         if identity == CopyIdentity::Other {
             return Err(self.other_copy());
         }
-        self.record_identity(stored, identity).await?;
-        Ok(identity)
-    }
-
-    async fn identify_and_record(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
-        let identity = self.identify(stored).await?;
         self.record_identity(stored, identity).await?;
         Ok(identity)
     }
@@ -265,7 +260,7 @@ impl Audit<'_> {
     async fn lacks_newest_file(&self, stored: &Mirror) -> Result<bool, Error> {
         let Some(proof) = &stored.proof else { return Ok(false) };
         let Some(marker) = marker_name(proof) else { return Ok(false) };
-        if proof.is_incomplete || !proof.has_matched || self.remote.access() != RemoteAccess::Read {
+        if proof.is_incomplete || !proof.has_matched || !self.remote.can_read() {
             return Ok(false);
         }
 
@@ -330,9 +325,4 @@ fn file_to_read_back(newest_first: Vec<WrittenFile>) -> Option<WrittenFile> {
     newest_first
         .into_iter()
         .min_by_key(|file| (!is_recent_file(file, now_ms()), file.size > STAGED_MAX_BYTES))
-}
-
-/// Returns whether any key in the cluster begins with `prefix`.
-pub async fn has_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
-    Ok(client.list(prefix, b"", Some(1)).next_page().await?.is_some_and(|page| !page.is_empty()))
 }

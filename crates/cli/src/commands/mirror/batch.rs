@@ -20,22 +20,18 @@ use tempfile::TempDir;
 use super::{
     compare::{Comparison, compare},
     http_source,
+    machine::{STAGED_MAX_BYTES, cannot_stage, temp_dir_in_memory},
     names::{NAMES_MAX, is_folder, name_of_file, skeleton},
-    rclone::UploadSource,
-    rclone_log::{FileVerdict, RcloneResult},
+    rclone_log::{FileVerdict, RcloneResult, UploadSource},
     remote::{Remote, RemoteAccess},
-    tmpfs::{cannot_stage, temp_dir_in_memory},
 };
 use crate::{files::report::is_fatal, lost_blobs};
 use client::{Client, Error, Folder, WallTime};
 
-/// The size limit for a staged batch. A single file above it is streamed instead.
-pub const STAGED_MAX_BYTES: u64 = 12 << 20;
-
 /// Sends files from the cluster to a remote. Several calls of `send` may be in progress at once.
 pub struct BatchSender<'a> {
     client: &'a Client,
-    remote: &'a Remote<'a>,
+    remote: &'a Remote,
     prefix: &'a [u8],
     /// The skeletons of the names being sent. Names that a remote may treat as equal share a skeleton, and
     /// must not be sent at the same time, because both would be found free.
@@ -56,7 +52,7 @@ struct PendingFile<'f> {
 }
 
 impl<'a> BatchSender<'a> {
-    pub fn new(client: &'a Client, remote: &'a Remote<'a>, prefix: &'a [u8]) -> BatchSender<'a> {
+    pub fn new(client: &'a Client, remote: &'a Remote, prefix: &'a [u8]) -> BatchSender<'a> {
         BatchSender { client, remote, prefix, in_flight: RefCell::default(), receipts: RefCell::default() }
     }
 
@@ -159,16 +155,11 @@ impl<'a> BatchSender<'a> {
     ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let mut verdicts = vec![None; round.len()];
         if access == RemoteAccess::Read {
-            // The usual batch is a single new picture. Check and write it in one run of rclone, because each
-            // further run costs requests.
+            // The usual batch is a single new picture. Checking and writing it in one step saves requests.
             if let [pending @ PendingFile { staged: Some(staged), .. }] = round
-                && self.remote.rclone.prefers_batches()
+                && let Some(verdict) = self.remote.write_if_free(staged, &self.current_name(pending)).await?
             {
-                let run = self.remote.rclone.write_if_free(staged, &self.current_name(pending)).await?;
-                if let Some(verdict) = run.verdict(&staged.file_name().unwrap_or_default().to_string_lossy())
-                {
-                    return Ok(vec![Some(verdict)]);
-                }
+                return Ok(vec![Some(verdict)]);
             }
             verdicts = self.compare_taken_names(round).await?;
         }

@@ -3,11 +3,15 @@
 
 use proto::v1::{Bucket, WhenFull};
 
-use super::audit::has_files;
 use crate::terminal::{escape::escape, quote::quote};
 use client::{Client, Error, Kind};
 
 const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
+
+/// Returns whether any key in the cluster begins with `prefix`.
+pub async fn has_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
+    Ok(client.list(prefix, b"", Some(1)).next_page().await?.is_some_and(|page| !page.is_empty()))
+}
 
 /// Returns whether the prefix is in a bucket that deletes files, by age or when the disks are full.
 pub async fn has_deletion_rule(client: &Client, prefix: &[u8]) -> Result<bool, Error> {

@@ -12,14 +12,15 @@ use super::{
     adopt::{check_new_copy, needs_marker},
     args::MirrorCheck,
     audit::Audit,
-    batch::{BatchSender, STAGED_MAX_BYTES},
+    batch::BatchSender,
     compare::{Comparison, find},
+    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
     names::is_folder,
     open::with_mirror,
     position::covers,
-    proof::{CopyIdentity, is_recent_file, now_ms},
+    proof::{CopyIdentity, is_recent_file},
+    rclone_log::remote_error,
     record,
-    remote::{RemoteAccess, sync_disks},
     worker::first_batch,
 };
 use crate::{
@@ -66,7 +67,7 @@ async fn check_copy(
     stored: Mirror,
     console: &Console,
 ) -> Result<Exit, Error> {
-    if audit.remote.access() != RemoteAccess::Read && !args.send {
+    if !audit.remote.can_read() && !args.send {
         return Err(Error::new(
             Kind::NotExecuted,
             "the remote's credential may not read, so no file was compared",
@@ -135,7 +136,7 @@ impl CopyCheck<'_> {
     /// Returns the files of which the remote has no intact copy, and tallies the others. If the credential
     /// may not read, returns all files.
     async fn compare(&mut self, files: Vec<WrittenFile>) -> Result<Vec<WrittenFile>, Error> {
-        if self.audit.remote.access() != RemoteAccess::Read {
+        if !self.audit.remote.can_read() {
             return Ok(files);
         }
 
@@ -168,10 +169,8 @@ impl CopyCheck<'_> {
         if let Some(sender) = &self.sender {
             failures = sender.send(missing).await?;
             let receipts = sender.take_receipts();
-            if self.audit.remote.access() == RemoteAccess::Read
-                && !self.audit.remote.has_all(&receipts).await?
-            {
-                return Err(super::rclone_log::remote_error("it lacks files that it has just accepted"));
+            if self.audit.remote.can_read() && !self.audit.remote.has_all(&receipts).await? {
+                return Err(remote_error("it lacks files that it has just accepted"));
             }
         } else {
             failures.extend(missing.iter().map(|file| (file, "the remote has no intact copy".into())));
@@ -241,7 +240,7 @@ impl CopyCheck<'_> {
             }
 
             proof.is_incomplete = false;
-            proof.is_uncertain = unreadable > 0 || self.audit.remote.access() != RemoteAccess::Read;
+            proof.is_uncertain = unreadable > 0 || !self.audit.remote.can_read();
             // This forgets stray boards that no longer exist. The others will report themselves again.
             proof.stray_boards.clear();
             if intact > 0 {

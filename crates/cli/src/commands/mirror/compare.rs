@@ -6,10 +6,10 @@ use std::{fs::File, path::Path};
 use proto::v1::WrittenFile;
 
 use super::{
+    machine::temp_dir_in_memory,
     names::{NAMES_MAX, name_of_file},
-    rclone::{LOOKUP_NAMES_MAX, ReadOutcome, with_retries},
-    remote::Remote,
-    tmpfs::temp_dir_in_memory,
+    rclone::{LOOKUP_NAMES_MAX, ReadOutcome},
+    remote::{Remote, with_retries},
 };
 use client::Error;
 
@@ -32,11 +32,7 @@ pub enum Comparison {
 }
 
 /// Looks for each file under its possible names in turn, and returns one result per file, in order.
-pub async fn find(
-    remote: &Remote<'_>,
-    prefix: &[u8],
-    files: &[WrittenFile],
-) -> Result<Vec<Comparison>, Error> {
+pub async fn find(remote: &Remote, prefix: &[u8], files: &[WrittenFile]) -> Result<Vec<Comparison>, Error> {
     let mut results = vec![Comparison::Nothing; files.len()];
     let mut undecided: Vec<usize> = (0..files.len()).collect();
     for number in 0..=NAMES_MAX {
@@ -61,10 +57,7 @@ pub async fn find(
 }
 
 /// Compares each file with the remote's file of the given name, and returns the results in order.
-pub async fn compare(
-    remote: &Remote<'_>,
-    named: &[(String, &WrittenFile)],
-) -> Result<Vec<Comparison>, Error> {
+pub async fn compare(remote: &Remote, named: &[(String, &WrittenFile)]) -> Result<Vec<Comparison>, Error> {
     let names: Vec<_> = named.iter().map(|(name, _)| name.clone()).collect();
     let lookups = remote.look_up(&names).await?;
     let mut results: Vec<_> = named
@@ -84,10 +77,8 @@ pub async fn compare(
         let count = batch_len(unread.iter().map(|at| named[*at].1.size));
         let group: Vec<_> = unread.drain(..count).collect();
         let temp_dir = temp_dir_in_memory()?;
-        if group.len() > 1 && remote.rclone.prefers_batches() {
-            let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
-            remote.rclone.fetch(&names, temp_dir.path()).await?;
-        }
+        let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
+        remote.prefetch(&names, temp_dir.path()).await?;
 
         // A file that was not fetched, or whose hash differs, is read on its own.
         for at in group {
@@ -100,8 +91,8 @@ pub async fn compare(
 }
 
 /// Streams one file from the remote, and compares its hash.
-async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Comparison, Error> {
-    Ok(match with_retries(async || remote.rclone.read(name, file.size).await).await? {
+async fn read(remote: &Remote, name: &str, file: &WrittenFile) -> Result<Comparison, Error> {
+    Ok(match with_retries(async || remote.read(name, file.size).await).await? {
         ReadOutcome::Hash(hash) if hash == file.hash[..] => Comparison::Same,
         ReadOutcome::Hash(_) | ReadOutcome::Damaged => Comparison::Other,
         ReadOutcome::Withheld => Comparison::SameSize,

@@ -5,7 +5,10 @@ use std::{
     fs,
     os::unix::fs::MetadataExt as _,
     path::PathBuf,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use crate::files::mounts;
@@ -17,6 +20,15 @@ pub struct LocalDisk {
     /// The [depth](mounts::depth) of the deepest mount point on which `check` has seen the folder. A smaller
     /// depth later means that this disk was unmounted.
     deepest_mount: AtomicUsize,
+}
+
+/// One of the blocking methods of [`LocalDisk`].
+pub type DiskJob = fn(&LocalDisk) -> Result<(), Error>;
+
+/// Runs `job` on a thread that may block. Does nothing for a destination on another machine, which is `None`.
+pub async fn run(disk: &Option<Arc<LocalDisk>>, job: DiskJob) -> Result<(), Error> {
+    let Some(disk) = disk.clone() else { return Ok(()) };
+    tokio::task::spawn_blocking(move || job(&disk)).await.expect("the job does not panic")
 }
 
 impl LocalDisk {

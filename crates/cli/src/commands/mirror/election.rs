@@ -19,10 +19,9 @@ use super::{
     bucket::{is_awaited, is_outside_bucket, lacks_expected_files},
     disk::LocalDisk,
     proof::CopyIdentity,
-    rclone::{Rclone, refused_pause},
     rclone_log::{is_refused, is_remote_error},
     record,
-    remote::Remote,
+    remote::{Remote, refused_pause},
     worker::MirrorWorker,
 };
 use crate::{
@@ -60,9 +59,8 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let to = to.strip_suffix('\r').unwrap_or(&to).to_owned();
     let mirror = settings_of(as_folder(prefix), &to, args.name, args.alert_after);
 
-    let rclone = Rclone::find(to, args.bwlimit, None, console).await?;
+    let remote = Remote::new(to, args.bwlimit, None, console).await?;
     let client = connect(settings).await?.for_transfer();
-    let remote = Remote::new(&rclone);
     let audit = Audit { client: &client, remote: &remote, settings: &mirror };
     let candidate = Candidate { audit, console, last_error: RefCell::default() };
 
@@ -202,7 +200,7 @@ impl<'a> Candidate<'a> {
         if Box::pin(self.audit.check_as_spare()).await? != CopyIdentity::Other {
             return Ok(false);
         }
-        if let Err(error) = self.audit.remote.rclone.check_disk(LocalDisk::check_unattended).await {
+        if let Err(error) = self.audit.remote.check_disk(LocalDisk::check_unattended).await {
             let message = format!("this machine does not find the mirror's copy: {}", error.message);
             return Err(Error { message, ..error });
         }

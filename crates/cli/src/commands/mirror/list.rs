@@ -5,7 +5,8 @@ use serde_json::json;
 
 use super::{
     bucket::lacks_expected_files,
-    proof::{needs_comparison, now_ms, verified_ms},
+    machine::now_ms,
+    proof::{needs_comparison, verified_ms},
 };
 use crate::{
     exit::Exit,

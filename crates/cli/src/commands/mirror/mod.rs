@@ -9,7 +9,7 @@
 //! - `audit` checks that the copy is still there, by the rules of `proof`; `record` stores its findings.
 //! - `remote` looks up names and markers, and `compare` reads files back.
 //! - `rclone` runs the program; `config` and `rclone_log` interpret its settings and its log.
-//! - `tmpfs` holds files until they are sent, and `http_source` streams those that are too large for it.
+//! - `machine` holds files until they are sent, and `http_source` streams those that are too large for it.
 //! - `session` reaches file servers and disks through an rclone `daemon`, and `parts` writes to them under
 //!   temporary names. `turns` and `spares` limit its connections, and `disk` checks that a local destination
 //!   is mounted.
@@ -28,6 +28,7 @@ mod disk;
 mod election;
 mod http_source;
 mod list;
+mod machine;
 mod names;
 mod open;
 mod parts;
@@ -39,20 +40,14 @@ mod record;
 mod remote;
 mod session;
 mod spares;
-mod tmpfs;
 mod turns;
 mod worker;
 
 use serde_json::json;
 
 pub use self::args::{Mirror, MirrorCommand};
-use crate::{
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
-    terminal::{console::Console, text::clean},
-};
-pub use audit::has_files;
+use crate::{connect::connect, exit::Exit, settings::Settings, terminal::console::Console};
+pub use bucket::has_files;
 use client::Error;
 pub use list::unmatched_prefix;
 
@@ -69,15 +64,11 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
         }
         Some(MirrorCommand::Remove { name }) => {
             if !connect(settings).await?.remove_mirror(name).await? {
-                return Ok(no_such_mirror(name, console));
+                return Ok(open::no_such_mirror(name, console));
             }
             console.json(&json!({"result": "done", "name": name}))?;
             console.message(&format!("removed the mirror {name}; its files stay at the remote"));
             Ok(Exit::Done)
         }
     }
-}
-
-fn no_such_mirror(name: &str, console: &Console) -> Exit {
-    console.no("absent", &format!("there is no mirror {}; `rusty-kv mirror list` shows all", clean(name)))
 }

@@ -7,12 +7,14 @@ use proto::v1::{Mirror, MirrorSettings};
 use super::{
     audit::Audit,
     election::fingerprint_of,
-    rclone::{Rclone, with_retries},
     rclone_log::is_refused,
     record,
-    remote::Remote,
+    remote::{Remote, with_retries},
 };
-use crate::{exit::Exit, terminal::console::Console};
+use crate::{
+    exit::Exit,
+    terminal::{console::Console, text::clean},
+};
 use client::{Client, Error, Kind};
 
 /// The folder with the settings of the mirrors that systemd runs.
@@ -27,20 +29,23 @@ pub async fn with_mirror(
     command: impl AsyncFnOnce(Audit<'_>, Mirror) -> Result<Exit, Error>,
 ) -> Result<Exit, Error> {
     let Some(stored) = record::fetch(client, name).await? else {
-        return Ok(super::no_such_mirror(name, console));
+        return Ok(no_such_mirror(name, console));
     };
 
     let settings = stored.settings.clone().unwrap_or_default();
-    let rclone = find_rclone(to, &settings, console).await?;
-    let remote = Remote::new(&rclone);
+    let remote = find_remote(to, &settings, console).await?;
     probe(&remote, console).await?;
 
     command(Audit { client, remote: &remote, settings: &settings }, stored).await
 }
 
+pub fn no_such_mirror(name: &str, console: &Console) -> Exit {
+    console.no("absent", &format!("there is no mirror {}; `rusty-kv mirror list` shows all", clean(name)))
+}
+
 /// Probes the remote, and retries if it refuses the connection: the boards' own mirrors may just have used up
 /// the logins that a firewall allows.
-async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
+async fn probe(remote: &Remote, console: &Console) -> Result<(), Error> {
     let mut is_reported = false;
     with_retries(async || {
         remote.probe().await.inspect_err(|error| {
@@ -52,15 +57,15 @@ async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
     .await
 }
 
-/// Sets up rclone for the mirror's destination, with the configuration of its systemd unit if it has one here
+/// Sets up the mirror's remote, with rclone's configuration from its systemd unit if it has one here
 /// and `RCLONE_CONFIG` is not set.
 ///
 /// `to` is needed if the destination is a connection string, whose parameters the cluster does not store.
-async fn find_rclone(
+async fn find_remote(
     to: Option<&String>,
     settings: &MirrorSettings,
     console: &Console,
-) -> Result<Rclone, Error> {
+) -> Result<Remote, Error> {
     let to = to.unwrap_or(&settings.remote);
     if fingerprint_of(&settings.prefix, to) != settings.fingerprint {
         return Err(Error::new(
@@ -73,5 +78,5 @@ async fn find_rclone(
     let folder = Path::new(UNIT_SETTINGS);
     let has_unit = folder.join(format!("{}.conf", settings.name)).exists();
     let config = (has_unit && env::var_os("RCLONE_CONFIG").is_none()).then(|| folder.join("rclone.conf"));
-    Rclone::find(to.clone(), None, config, console).await
+    Remote::new(to.clone(), None, config, console).await
 }

@@ -19,11 +19,9 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    proof::now_ms,
-    rclone::UploadSource,
-    rclone_log::{FileVerdict, RcloneResult, is_name_forbidden},
+    machine::{cannot_stage, now_ms},
+    rclone_log::{FileVerdict, RcloneResult, UploadSource, is_name_forbidden},
     session::{ListedFile, Session, Upload},
-    tmpfs::cannot_stage,
 };
 use crate::{
     exclude::Exclude,

@@ -4,7 +4,7 @@
 //! newest marker in the mirror's *proof*, with the results of the other checks. A board that does not find
 //! that marker is *stray*: it may see another copy, so nothing that it sends counts as sent.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use proto::v1::{MirrorProof, WrittenFile};
 use rules::MIRROR_STRAY_BOARDS_MAX;
@@ -23,10 +23,6 @@ pub enum CopyIdentity {
     Other,
     /// The board may work, but the mirror is unverified until all files have been compared.
     Unknown,
-}
-
-pub fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 /// Returns the path of the newest marker at the remote, or `None` if the copy has no marker yet.

@@ -1,7 +1,6 @@
-//! Runs rclone to look up, read and write files at the remote.
+//! Drives rclone by starting one process, a *run*, for each request. This reaches every service.
 //!
-//! No run lists a folder there, so the cost does not grow with the copy. For a disk or a *file server* (SFTP,
-//! SMB or FTP), a [`Session`] takes the place of most runs.
+//! No run lists a folder at the remote, so the cost does not grow with the copy.
 
 use std::{
     collections::HashMap,
@@ -10,34 +9,29 @@ use std::{
     path::{Path, PathBuf},
     process::{Output, Stdio},
     sync::Arc,
-    time::Duration,
 };
 
 use serde::Deserialize;
 use tempfile::TempDir;
-use tokio::{io::AsyncReadExt as _, process::Command, task::spawn_blocking};
+use tokio::{io::AsyncReadExt as _, process::Command};
 
 use super::{
     config::{Destination, join, split_remote},
-    disk::LocalDisk,
-    parts::PartWriter,
-    rclone_log::{RcloneResult, is_damage, is_denied, is_refused, is_withheld, remote_error},
-    session::Session,
-    tmpfs::{cannot_stage, temp_dir_in_memory},
+    disk::{self, LocalDisk},
+    machine::{cannot_stage, temp_dir_in_memory},
+    rclone_log::{RcloneResult, UploadSource, is_damage, is_refused, is_withheld, remote_error},
 };
-use crate::terminal::{console::Console, text::clean};
+use crate::terminal::text::clean;
 use client::{Error, Kind};
 
 /// The most names that one run may look up. If all lookups fail, rclone 1.60 hangs with more than twice as
 /// many names as it has checkers.
 pub const LOOKUP_NAMES_MAX: usize = 16;
-/// The shortest wait after a refused connection. `ufw limit` counts the attempts of the last 30 seconds,
-/// including the refused ones.
-const REFUSED_PAUSE: Duration = Duration::from_secs(35);
-/// The most that is randomly added to that wait, so that the mirrors of a house do not all retry at once.
-const REFUSED_JITTER_MS: u64 = 30_000;
-const REFUSED_RETRIES: u32 = 2;
 const READ_BUFFER_BYTES: usize = 64 << 10;
+/// The verb for a credential that may not look files up. rclone tries anyway, and takes the name to be free.
+pub const ADD: &str = "copy --immutable";
+/// The verb for names that were found free. It may replace existing files.
+pub const WRITE_UNCHECKED: &str = "copy --no-check-dest --s3-no-head-object";
 
 /// The options of every run that reaches the remote.
 ///
@@ -70,17 +64,7 @@ pub struct Rclone {
     /// rclone's configuration file; `None` leaves the choice to rclone.
     config: Option<PathBuf>,
     /// `None` if the destination is on another machine.
-    disk: Option<Arc<LocalDisk>>,
-    /// `None` unless the destination is a file server or a local disk.
-    session: Option<Session>,
-    part_writer: PartWriter,
-}
-
-/// The files to send: all in a local folder, under their paths within it, or one that is read from a URL.
-#[derive(Clone, Copy)]
-pub enum UploadSource<'a> {
-    Folder(&'a Path),
-    Stream { url: &'a str, name: &'a str },
+    pub disk: Option<Arc<LocalDisk>>,
 }
 
 /// The result of reading a file at the remote. A missing file reads as empty.
@@ -102,46 +86,22 @@ struct Listed {
 }
 
 impl Rclone {
-    /// Sets up rclone for the destination `to`, and warns if its encryption key is weak. Fails if rclone is
-    /// missing, or rejects `bwlimit`.
+    /// Sets up rclone for the destination `to`, and resolves that in rclone's configuration. Fails if rclone
+    /// is missing, or rejects `bwlimit`.
     pub async fn find(
         to: String,
         bwlimit: Option<String>,
         config: Option<PathBuf>,
-        console: &Console,
-    ) -> Result<Rclone, Error> {
-        let rclone =
-            Rclone { to, bwlimit, config, disk: None, session: None, part_writer: PartWriter::default() };
+    ) -> Result<(Rclone, Destination), Error> {
+        let rclone = Rclone { to, bwlimit, config, disk: None };
         rclone.check_program().await?;
 
         // A configuration that cannot be read fails the first transfer, with rclone's own message.
         let dump = output(rclone.command().args(["config", "dump"])).await?;
         let destination =
             Destination::of(&rclone.to, &serde_json::from_slice(&dump.stdout).unwrap_or_default());
-        if let Some(name) = &destination.weak_remote {
-            console.warn(&format!(
-                "rusty-kv: warning: the remote {} has a weak key, so others may be able to read the copy: its password \
-                 is short, or was stored without --obscure. See docs/upgrading.md#replace-a-weak-key",
-                clean(name)
-            ));
-        }
-
-        let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
-        let is_file_system = destination.file_server.is_some() || disk.is_some();
-        let session = is_file_system
-            .then(|| Session::new(rclone.root(), rclone.command(), disk.clone(), destination.file_server));
-        Ok(Rclone { disk, session, ..rclone })
-    }
-
-    /// Returns whether each request costs a run of rclone, so that it pays to combine requests.
-    pub fn prefers_batches(&self) -> bool {
-        self.session.is_none()
-    }
-
-    /// Runs `check` on the destination's disk. Always succeeds for a destination on another machine.
-    pub async fn check_disk(&self, check: fn(&LocalDisk) -> Result<(), Error>) -> Result<(), Error> {
-        let Some(disk) = self.disk.clone() else { return Ok(()) };
-        spawn_blocking(move || check(&disk)).await.expect("reading files does not panic")
+        let disk = destination.local_folder.clone().map(|folder| Arc::new(LocalDisk::new(folder)));
+        Ok((Rclone { disk, ..rclone }, destination))
     }
 
     /// Fails unless rclone is installed, and starts with our options.
@@ -166,7 +126,7 @@ impl Rclone {
     }
 
     /// Returns an rclone command with the common settings, but without a subcommand.
-    fn command(&self) -> Command {
+    pub fn command(&self) -> Command {
         let mut command = Command::new("rclone");
         set_defaults(&mut command, &DEFAULTS);
         command.envs(self.config.iter().map(|path| ("RCLONE_CONFIG", path)));
@@ -180,10 +140,6 @@ impl Rclone {
     /// Looks up at most [`LOOKUP_NAMES_MAX`] names, and returns the sizes of the files that exist. The inner
     /// error says why the lookup has failed.
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
-        if let Some(session) = self.session().await? {
-            return Box::pin(session.look_up(names)).await;
-        }
-
         let mut command =
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
         let _list = limit_to_names(&mut command, names)?;
@@ -205,16 +161,8 @@ impl Rclone {
         output(command.arg("--").arg(self.root()).arg(folder)).await.map(drop)
     }
 
-    /// Reads a file at the remote, and hashes it. `expected_bytes` only decides whether a session's other
-    /// requests wait meanwhile.
-    pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<ReadOutcome, Error> {
-        // The session does not say why a read has failed, so a run of rclone repeats it then.
-        if let Some(session) = self.session().await?
-            && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
-        {
-            return Ok(ReadOutcome::Hash(hash));
-        }
-
+    /// Reads a file at the remote, and hashes it.
+    pub async fn read(&self, name: &str) -> Result<ReadOutcome, Error> {
         // rclone 1.60 reports a damaged last block like a broken connection, which rarely happens three times
         // in a row.
         for _ in 0..3 {
@@ -259,36 +207,8 @@ impl Rclone {
         Ok(RcloneResult::of(&output(command.arg("--").arg(file).arg(join(&self.to, name))).await?))
     }
 
-    /// Writes files, and may replace existing ones. The caller must have found the names free.
-    pub async fn write_unchecked(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
-        if let Some(session) = self.session().await? {
-            return Box::pin(self.part_writer.write(session, source)).await;
-        }
-        self.copy("copy --no-check-dest --s3-no-head-object", source).await
-    }
-
-    /// Deletes the temporary files that interrupted transfers have left on a file server or a disk.
-    pub async fn delete_stale_parts(&self) -> Result<(), Error> {
-        let Some(session) = self.session().await? else { return Ok(()) };
-        Box::pin(self.part_writer.delete_stale_parts(session)).await
-    }
-
-    /// Writes files with a credential that may not look them up. rclone tries the lookups anyway, and treats
-    /// a name as free if its lookup fails.
-    pub async fn add(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
-        let run = self.copy("copy --immutable", source).await?;
-
-        // Since 1.72, rclone does not start if it may not look up the folder that `crypt` wraps.
-        let is_root_denied =
-            |why: &String| why.contains("create file system") && why.contains("HeadObject") && is_denied(why);
-        if run.error.as_ref().is_some_and(is_root_denied) {
-            return self.write_unchecked(source).await;
-        }
-        Ok(run)
-    }
-
-    /// Sends `source` to the destination in one run. `verb` is rclone's subcommand with its options.
-    async fn copy(&self, verb: &str, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
+    /// Sends `source` to the destination in one run. `verb` is [`ADD`] or [`WRITE_UNCHECKED`].
+    pub async fn copy(&self, verb: &str, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let mut command = self.remote_command(verb).await?;
         let (path, _list) = match source {
             UploadSource::Folder(folder) => (folder, None),
@@ -303,7 +223,7 @@ impl Rclone {
     }
 
     /// Returns the destination as a folder. The final slash saves rclone from asking whether it is a file.
-    fn root(&self) -> String {
+    pub fn root(&self) -> String {
         join(&self.to, "")
     }
 
@@ -315,16 +235,10 @@ impl Rclone {
         Ok(command)
     }
 
-    /// Checks the destination, and returns its session if it has one.
-    async fn session(&self) -> Result<Option<&Session>, Error> {
-        self.check_destination().await?;
-        Ok(self.session.as_ref())
-    }
-
     /// Fails if the destination is a missing local folder, or is on a disk that is not mounted, because
     /// rclone would create it on the card.
-    async fn check_destination(&self) -> Result<(), Error> {
-        self.check_disk(LocalDisk::check).await?;
+    pub async fn check_destination(&self) -> Result<(), Error> {
+        disk::run(&self.disk, LocalDisk::check).await?;
 
         if split_remote(&self.to).is_none() && !Path::new(&self.to).is_dir() {
             let message = format!("{} is no folder", clean(&self.to));
@@ -336,23 +250,6 @@ impl Rclone {
         }
         Ok(())
     }
-}
-
-/// Returns how long to wait after a [refused](is_refused) connection.
-pub fn refused_pause() -> Duration {
-    REFUSED_PAUSE + Duration::from_millis(getrandom::u64().unwrap_or(0) % REFUSED_JITTER_MS)
-}
-
-/// Runs a request, and repeats it after a pause if the remote refuses the connection. This is for commands
-/// that would otherwise have to start over.
-pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
-    for _ in 0..REFUSED_RETRIES {
-        match request().await {
-            Err(error) if is_refused(&error) => tokio::time::sleep(refused_pause()).await,
-            result => return result,
-        }
-    }
-    request().await
 }
 
 /// Limits the command to these names. The returned folder has their list, and must outlive the run.

@@ -2,7 +2,7 @@
 //!
 //! A file that the log does not mention has no verdict, even after a successful run.
 
-use std::{collections::HashMap, process::Output};
+use std::{collections::HashMap, path::Path, process::Output};
 
 use serde::Deserialize;
 
@@ -11,6 +11,13 @@ use client::{Error, Kind};
 
 /// The start of every `remote_error` message, by which `is_remote_error` recognizes one.
 const REMOTE_FAILS: &str = "the remote fails";
+
+/// The files to send: all in a local folder, under their paths within it, or one that is read from a URL.
+#[derive(Clone, Copy)]
+pub enum UploadSource<'a> {
+    Folder(&'a Path),
+    Stream { url: &'a str, name: &'a str },
+}
 
 /// The outcome of an attempt to send a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,6 +179,11 @@ pub fn is_denied(why: &str) -> bool {
         why,
         &["forbidden", "denied", "unauthorized", "(401 ", "(403 ", "error 403", "authorizationpermission"],
     )
+}
+
+/// Returns whether rclone has not started, because it may not look up the folder that `crypt` wraps (since 1.72).
+pub fn is_root_denied(why: &str) -> bool {
+    why.contains("create file system") && why.contains("HeadObject") && is_denied(why)
 }
 
 /// Returns whether rclone's message says that a file may not be read, or is in an archive tier.

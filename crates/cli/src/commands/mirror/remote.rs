@@ -10,15 +10,21 @@ use std::{
     collections::HashMap,
     fs::File,
     io::{self, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, UNIX_EPOCH},
 };
 
 use super::{
-    rclone::{LOOKUP_NAMES_MAX, Rclone, ReadOutcome, UploadSource},
-    rclone_log::{FileVerdict, RcloneResult, is_denied, remote_error},
-    tmpfs::{cannot_stage, temp_dir_in_memory},
+    disk::{self, DiskJob},
+    machine::{cannot_stage, sync_disks, temp_dir_in_memory},
+    parts::PartWriter,
+    rclone::{ADD, LOOKUP_NAMES_MAX, Rclone, ReadOutcome, WRITE_UNCHECKED},
+    rclone_log::{
+        FileVerdict, RcloneResult, UploadSource, is_denied, is_refused, is_root_denied, remote_error,
+    },
+    session::Session,
 };
+use crate::terminal::{console::Console, text::clean};
 use client::Error;
 
 const PROBE_NAME: &str = ".rusty-kv-mirror";
@@ -29,6 +35,12 @@ const MARKER_TEXT: &str =
     "rusty-kv mirror recognizes its copy by this file. You can delete it after a day.\n";
 /// The modification time of every probe. It is fixed, so that the role `add` recognizes a repeated probe.
 const PROBE_TIME: Duration = Duration::from_secs(1_700_000_000);
+/// The shortest wait after a refused connection. `ufw limit` counts the attempts of the last 30 seconds,
+/// including the refused ones.
+const REFUSED_PAUSE: Duration = Duration::from_secs(35);
+/// The most that is randomly added to that wait, so that the mirrors of a house do not all retry at once.
+const REFUSED_JITTER_MS: u64 = 30_000;
+const REFUSED_RETRIES: u32 = 2;
 
 /// The rights that the credential has at the remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +58,47 @@ pub enum RemoteAccess {
 pub type Lookups = HashMap<String, Result<i64, String>>;
 
 /// A destination, with the access that this board has to it.
-pub struct Remote<'a> {
-    pub rclone: &'a Rclone,
+pub struct Remote {
+    rclone: Rclone,
+    /// Takes the place of most runs of rclone; `None` unless the destination is a file server or a local disk.
+    session: Option<Session>,
+    part_writer: PartWriter,
     access: Cell<RemoteAccess>,
 }
 
-impl<'a> Remote<'a> {
-    pub fn new(rclone: &'a Rclone) -> Remote<'a> {
-        Remote { rclone, access: RemoteAccess::Read.into() }
+impl Remote {
+    /// Sets up the destination `to` without contacting it, and warns if its encryption key is weak. Fails if
+    /// rclone is missing, or rejects `bwlimit`. Without a `config`, rclone chooses its configuration file.
+    pub async fn new(
+        to: String,
+        bwlimit: Option<String>,
+        config: Option<PathBuf>,
+        console: &Console,
+    ) -> Result<Remote, Error> {
+        let (rclone, destination) = Rclone::find(to, bwlimit, config).await?;
+        if let Some(name) = &destination.weak_remote {
+            console.warn(&format!(
+                "rusty-kv: warning: the remote {} has a weak key, so others may be able to read the copy: its password \
+                 is short, or was stored without --obscure. See docs/upgrading.md#replace-a-weak-key",
+                clean(name)
+            ));
+        }
+
+        let server = destination.file_server;
+        let session = (server.is_some() || rclone.disk.is_some())
+            .then(|| Session::new(rclone.root(), rclone.command(), rclone.disk.clone(), server));
+        Ok(Remote { rclone, session, part_writer: PartWriter::default(), access: RemoteAccess::Read.into() })
+    }
+
+    /// Checks the destination, and returns its session if it has one.
+    async fn session(&self) -> Result<Option<&Session>, Error> {
+        self.rclone.check_destination().await?;
+        Ok(self.session.as_ref())
+    }
+
+    /// Runs `check` on the destination's disk. Always succeeds for a destination on another machine.
+    pub async fn check_disk(&self, check: DiskJob) -> Result<(), Error> {
+        disk::run(&self.rclone.disk, check).await
     }
 
     /// Returns the access that the last call of `probe` has found, or `Read` before the first.
@@ -61,9 +106,13 @@ impl<'a> Remote<'a> {
         self.access.get()
     }
 
+    pub fn can_read(&self) -> bool {
+        self.access() == RemoteAccess::Read
+    }
+
     /// Finds out which access the credential has. Fails unless the remote responds.
     pub async fn probe(&self) -> Result<(), Error> {
-        let access = match self.rclone.look_up(&[FREE_NAME.into()]).await? {
+        let access = match self.look_up_group(&[FREE_NAME.into()]).await? {
             Ok(_) => RemoteAccess::Read,
             Err(why) if is_denied(&why) => self.probe_by_writing().await?,
             Err(why) => return Err(remote_error(&why)),
@@ -87,15 +136,66 @@ impl<'a> Remote<'a> {
         let folder = temp_dir_in_memory()?;
         let file = create_file(&folder.path().join(name), PROBE_TEXT).map_err(cannot_stage)?;
         file.set_modified(UNIX_EPOCH + PROBE_TIME).map_err(cannot_stage)?;
-        self.rclone.add(UploadSource::Folder(folder.path())).await?.require(name)
+        self.write(RemoteAccess::Add, UploadSource::Folder(folder.path())).await?.require(name)
     }
 
     /// Writes files in the way that `access` allows. With [`RemoteAccess::Read`], the caller must have found
     /// the names free.
     pub async fn write(&self, access: RemoteAccess, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
-        match access {
-            RemoteAccess::Read => self.rclone.write_unchecked(source).await,
-            RemoteAccess::Add | RemoteAccess::Blind => self.rclone.add(source).await,
+        if access != RemoteAccess::Read {
+            let run = self.rclone.copy(ADD, source).await?;
+            if !run.error.as_deref().is_some_and(is_root_denied) {
+                return Ok(run);
+            }
+        }
+        match self.session().await? {
+            Some(session) => Box::pin(self.part_writer.write(session, source)).await,
+            None => self.rclone.copy(WRITE_UNCHECKED, source).await,
+        }
+    }
+
+    /// Looks the name up and writes the file in one step, where that saves requests. `None` means that the
+    /// caller must use `look_up` and `write` instead.
+    pub async fn write_if_free(&self, file: &Path, name: &str) -> Result<Option<FileVerdict>, Error> {
+        if self.session.is_some() {
+            return Ok(None);
+        }
+        let run = self.rclone.write_if_free(file, name).await?;
+        Ok(run.verdict(&file.file_name().unwrap_or_default().to_string_lossy()))
+    }
+
+    /// Deletes the temporary files that interrupted transfers have left on a file server or a disk.
+    pub async fn delete_stale_parts(&self) -> Result<(), Error> {
+        let Some(session) = self.session().await? else { return Ok(()) };
+        Box::pin(self.part_writer.delete_stale_parts(session)).await
+    }
+
+    /// Reads and hashes a file. `expected_bytes` only decides whether a session's other requests wait meanwhile.
+    pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<ReadOutcome, Error> {
+        // The session does not say why a read has failed, so a run of rclone repeats it then.
+        if let Some(session) = self.session().await?
+            && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
+        {
+            return Ok(ReadOutcome::Hash(hash));
+        }
+        self.rclone.read(name).await
+    }
+
+    /// Downloads at most [`LOOKUP_NAMES_MAX`] files into `folder`, if that is cheaper than reading each. The
+    /// caller must `read` those that do not arrive.
+    pub async fn prefetch(&self, names: &[String], folder: &Path) -> Result<(), Error> {
+        if names.len() > 1 && self.session.is_none() {
+            self.rclone.fetch(names, folder).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Like [`Rclone::look_up`], but through the session if there is one.
+    async fn look_up_group(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
+        match self.session().await? {
+            Some(session) => Box::pin(session.look_up(names)).await,
+            None => self.rclone.look_up(names).await,
         }
     }
 
@@ -104,11 +204,11 @@ impl<'a> Remote<'a> {
         let mut lookups = Lookups::new();
         let mut groups: Vec<_> = names.chunks(LOOKUP_NAMES_MAX).collect();
         while let Some(group) = groups.pop() {
-            match (self.rclone.look_up(group).await?, group) {
+            match (self.look_up_group(group).await?, group) {
                 (Ok(sizes), _) => lookups.extend(sizes.into_iter().map(|(name, size)| (name, Ok(size)))),
                 (Err(why), [name]) => {
                     // Blame the name only if the remote still answers other lookups.
-                    self.rclone.look_up(&[FREE_NAME.into()]).await?.map_err(|why| remote_error(&why))?;
+                    self.look_up_group(&[FREE_NAME.into()]).await?.map_err(|why| remote_error(&why))?;
                     lookups.insert(name.clone(), Err(why));
                 }
                 // One bad name fails the whole run, and rclone does not say which, so try each half.
@@ -121,7 +221,7 @@ impl<'a> Remote<'a> {
     /// Returns whether a file exists under each of the names. Fails if any lookup does.
     pub async fn has_all(&self, names: &[String]) -> Result<bool, Error> {
         for group in names.chunks(LOOKUP_NAMES_MAX) {
-            let sizes = self.rclone.look_up(group).await?.map_err(|why| remote_error(&why))?;
+            let sizes = self.look_up_group(group).await?.map_err(|why| remote_error(&why))?;
             if !group.iter().all(|name| sizes.contains_key(name)) {
                 return Ok(false);
             }
@@ -140,7 +240,7 @@ impl<'a> Remote<'a> {
     /// Returns whether the remote has this marker, or `None` if the credential cannot tell.
     pub async fn has_marker(&self, name: &str) -> Result<Option<bool>, Error> {
         match self.access() {
-            RemoteAccess::Read => match self.rclone.read(name, MARKER_TEXT.len() as u64).await? {
+            RemoteAccess::Read => match self.read(name, MARKER_TEXT.len() as u64).await? {
                 ReadOutcome::Hash(hash) => Ok(Some(hash == blake3::hash(MARKER_TEXT.as_bytes()))),
                 ReadOutcome::Damaged => Ok(Some(false)),
                 ReadOutcome::Withheld => self.has_all(&[name.into()]).await.map(Some),
@@ -156,9 +256,21 @@ impl<'a> Remote<'a> {
     }
 }
 
-/// Syncs all file systems of this machine. rclone syncs nothing, and a remote may wrap any local disk.
-pub async fn sync_disks() {
-    tokio::task::spawn_blocking(rustix::fs::sync).await.expect("syncing does not panic");
+/// Returns how long to wait after a [refused](is_refused) connection.
+pub fn refused_pause() -> Duration {
+    REFUSED_PAUSE + Duration::from_millis(getrandom::u64().unwrap_or(0) % REFUSED_JITTER_MS)
+}
+
+/// Runs a request, and repeats it after a pause if the remote refuses the connection. This is for commands
+/// that would otherwise have to start over.
+pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 0..REFUSED_RETRIES {
+        match request().await {
+            Err(error) if is_refused(&error) => tokio::time::sleep(refused_pause()).await,
+            result => return result,
+        }
+    }
+    request().await
 }
 
 /// Writes a local file, and creates its folders if necessary.

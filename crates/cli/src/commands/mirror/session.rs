@@ -20,14 +20,14 @@ use serde_json::{Value, json};
 use tokio::{
     process::Command,
     sync::Mutex,
-    task::{JoinSet, spawn_blocking},
+    task::JoinSet,
     time::{Instant, sleep_until},
 };
 
 use super::{
     config::FileServer,
     daemon::Daemon,
-    disk::LocalDisk,
+    disk::{self, LocalDisk},
     rclone_log::{is_failed_login, remote_error},
     spares::SpareConnections,
     turns::Turns,
@@ -244,8 +244,7 @@ impl Session {
 
     /// Syncs a local disk. Does nothing for a server, which rclone cannot ask to sync.
     pub async fn sync(&self) -> Result<(), Error> {
-        let Some(disk) = self.disk.clone() else { return Ok(()) };
-        spawn_blocking(move || disk.sync()).await.expect("syncing does not panic")
+        disk::run(&self.disk, LocalDisk::sync).await
     }
 
     /// Calls an operation of rclone's remote control API that transfers no file.

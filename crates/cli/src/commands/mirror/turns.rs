@@ -12,7 +12,7 @@ use std::cell::Cell;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::{batch::STAGED_MAX_BYTES, config::FileServer};
+use super::{config::FileServer, machine::STAGED_MAX_BYTES};
 
 /// How many files of a batch are in transit at once by FTP and SMB. This is rclone's own default.
 const PARALLEL_FILES: usize = 4;

@@ -32,13 +32,13 @@ use tokio::{
 use self::lanes::Lanes;
 use super::{
     audit::{Audit, CHECK_PERIOD, is_other_copy},
-    batch::{BatchSender, STAGED_MAX_BYTES},
+    batch::BatchSender,
+    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
     position::{complete, newest_gap},
-    proof::{is_recent_file, now_ms},
-    rclone::refused_pause,
+    proof::is_recent_file,
     rclone_log::is_refused,
     record,
-    remote::{RemoteAccess, sync_disks},
+    remote::refused_pause,
 };
 use crate::terminal::{console::Console, escape::escape, text::counted};
 use client::{Client, Error};
@@ -182,8 +182,7 @@ impl<'a> MirrorWorker<'a> {
     /// Runs a check or a save, and fails only if that still fails when no file is in transit.
     async fn retry_until_idle(&self, job: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
         // Without lookups, a later save could not tell which files went to the other copy meanwhile.
-        let is_final =
-            |error: &Error| is_other_copy(error) && self.audit.remote.access() != RemoteAccess::Read;
+        let is_final = |error: &Error| is_other_copy(error) && !self.audit.remote.can_read();
         let report = |error: &Error| {
             // To rclone, an FTP folder that cannot be listed is empty.
             let why =

@@ -1,10 +1,23 @@
-//! Temporary folders in memory, so that a mirror does not wear the card.
+//! What all layers use of this machine: its clock, a sync of its disks, and temporary folders in memory, which
+//! spare the SD card.
 
-use std::{env, io, path::PathBuf};
+use std::{env, io, path::PathBuf, time::UNIX_EPOCH};
 
 use tempfile::TempDir;
 
 use client::Error;
+
+/// The size limit for a batch that is *staged* in memory. A single file above it is streamed instead.
+pub const STAGED_MAX_BYTES: u64 = 12 << 20;
+
+pub fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// Syncs all file systems of this machine. rclone syncs nothing, and a remote may wrap any local disk.
+pub async fn sync_disks() {
+    tokio::task::spawn_blocking(rustix::fs::sync).await.expect("syncing does not panic");
+}
 
 /// Creates a private folder in the runtime directory of the systemd service or the login session (below
 /// `/run`), or in `/dev/shm` if there is none.
