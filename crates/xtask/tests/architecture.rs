@@ -1,5 +1,5 @@
 //! Checks the structure of the repository: which crate may depend on which, that modules form no import
-//! cycles, and that every test is run.
+//! cycles, that the mirror keeps its layers, and that every test is run.
 
 mod imports;
 
@@ -51,6 +51,19 @@ const LAYERS: &[(&str, &str)] = &[
     ("fuzz", "raft storage replica proto discovery trust client config node store api-http api-ftp"),
     ("e2e", "client dial discovery linearizability proto rules thumbnails trust"),
     ("bench", "bench-options client e2e proto"),
+];
+
+const MIRROR: &str = "crates/cli/src/commands/mirror";
+
+/// Like `LAYERS`, for the modules in `MIRROR`. Those that are not listed are its commands, the top layer.
+const MIRROR_LAYERS: &[(&str, &str)] = &[
+    ("machine", ""),
+    ("remote::common", "machine"),
+    // The two ways to drive rclone are siblings: neither uses the other.
+    ("remote::runs", "machine remote::common"),
+    ("remote::rcd", "machine remote::common"),
+    ("remote", "machine remote::common remote::runs remote::rcd"),
+    ("copy", "machine remote"),
 ];
 
 /// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
@@ -148,6 +161,26 @@ fn large_modules_have_no_import_cycles() {
         let cycles = imports::cycles_below(&root().join(folder));
         assert!(cycles.is_empty(), "{folder}:\n{}", cycles.join("\n"));
     }
+}
+
+#[test]
+fn mirror_keeps_its_layers() {
+    let mirror = root().join(MIRROR);
+    let mut violations = imports::against_layers(&mirror, MIRROR_LAYERS);
+    violations.extend(imports::cycles_below(&mirror));
+
+    for (index, (name, allowed)) in MIRROR_LAYERS.iter().enumerate() {
+        for used in allowed.split_whitespace() {
+            assert!(lookup(&MIRROR_LAYERS[..index], used).is_some(), "{used} must be listed before {name}");
+        }
+        let path = mirror.join(name.replace("::", "/"));
+        if path.is_dir() {
+            violations.extend(imports::cycles_below(&path));
+        } else {
+            assert!(path.with_extension("rs").is_file(), "{name} is gone: remove its line");
+        }
+    }
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }
 
 /// A build of the workspace unifies features, so a single dependency on `planted` would reach the server.

@@ -1,4 +1,5 @@
-//! Finds import cycles between the top-level modules of a crate, or between the children of one of them.
+//! Finds import cycles between the top-level modules of a crate, or between the children of any module, and
+//! imports that break the layers of a module.
 //!
 //! An import is a path that starts with `crate` or `super`, in a `use` or anywhere else. A name that the crate
 //! root imports from a module counts as that module's. Code under `#[cfg(test)]` does not count. This reads
@@ -15,25 +16,41 @@ type Graph<'a> = BTreeMap<&'a str, BTreeMap<&'a str, BTreeSet<String>>>;
 
 /// Describes a shortest cycle through each module that is on one.
 pub fn cycles(root_file: &Path) -> Vec<String> {
-    cycles_in(&Source::read(root_file, None, false))
+    cycles_in(&Source::read(root_file, Vec::new(), false))
 }
 
-/// Like [`cycles`], for the children of the top-level module in this folder. Its `mod.rs` counts as the root.
+/// Like [`cycles`], for the children of the module in this folder. Its `mod.rs` counts as the root.
 pub fn cycles_below(folder: &Path) -> Vec<String> {
-    let name = folder.file_name().unwrap().to_string_lossy().into_owned();
-    cycles_in(&Source::read(&folder.join("mod.rs"), Some(name), false))
+    cycles_in(&Source::read_folder(folder))
+}
+
+/// Describes each import within the module in `folder` that `layers` does not allow.
+///
+/// `layers` has the path of each layer below that module, with the other layers that it may use. A module
+/// belongs to the innermost layer that contains it. The rest is the top layer, which no other may use.
+pub fn against_layers(folder: &Path, layers: &[(&str, &str)]) -> Vec<String> {
+    let layer_of = |path: &[String]| {
+        (1..=path.len()).rev().find_map(|len| layers.iter().find(|(name, _)| *name == path[..len].join("::")))
+    };
+
+    let source = Source::read_folder(folder);
+    let is_forbidden = |import: &&Import| match (layer_of(&import.module), layer_of(&import.path)) {
+        (None, _) => false,
+        (Some(_), None) => true,
+        (Some((from, allowed)), Some((to, _))) => {
+            from != to && !allowed.split_whitespace().any(|name| name == *to)
+        }
+    };
+    source.imports.iter().filter(is_forbidden).map(|import| source.describe(import)).collect()
 }
 
 fn cycles_in(source: &Source) -> Vec<String> {
     let mut graph = Graph::new();
-    for Import { file, module, path } in &source.imports {
-        if let (Some(from), Some(to)) = (module.first(), source.owner(&path[0]))
+    for import in &source.imports {
+        if let (Some(from), Some(to)) = (import.module.first(), source.owner(&import.path[0]))
             && from != to
         {
-            let file = file.strip_prefix(&source.root_dir).unwrap();
-            let path = [source.root_module.as_slice(), path].concat();
-            let import = format!("{} uses crate::{}", file.display(), path.join("::"));
-            graph.entry(from).or_default().entry(to).or_default().insert(import);
+            graph.entry(from).or_default().entry(to).or_default().insert(source.describe(import));
         }
     }
 
@@ -50,7 +67,7 @@ fn cycles_in(source: &Source) -> Vec<String> {
 
 /// All source files of the crate, including those for tests.
 pub fn files(root_file: &Path) -> Vec<PathBuf> {
-    Source::read(root_file, None, true).files
+    Source::read(root_file, Vec::new(), true).files
 }
 
 /// Searches breadth-first for a path from `start` back to itself. The result has `start` at both ends.
@@ -80,14 +97,14 @@ struct Import {
     path: Vec<String>,
 }
 
-/// The files, modules and imports found by scanning a crate, or one of its top-level modules.
+/// The files, modules and imports found by scanning a crate, or one of its modules.
 #[derive(Default)]
 struct Source {
     /// Whether code under `#[cfg(test)]` is scanned too.
     with_tests: bool,
     root_dir: PathBuf,
-    /// The top-level module that counts as the root; `None` for the whole crate.
-    root_module: Option<String>,
+    /// The path of the module that counts as the root; empty for the whole crate.
+    root_module: Vec<String>,
     files: Vec<PathBuf>,
     imports: Vec<Import>,
     /// Each top-level module with the identifiers in it that follow a keyword such as `struct`.
@@ -99,7 +116,7 @@ struct Source {
 }
 
 impl Source {
-    fn read(root_file: &Path, root_module: Option<String>, with_tests: bool) -> Source {
+    fn read(root_file: &Path, root_module: Vec<String>, with_tests: bool) -> Source {
         let mut source = Source {
             with_tests,
             root_module,
@@ -108,6 +125,19 @@ impl Source {
         };
         source.read_file(root_file, &[]);
         source
+    }
+
+    /// Scans the module in `folder`, which must be below its crate's `src`.
+    fn read_folder(folder: &Path) -> Source {
+        let src = folder.ancestors().find(|path| path.ends_with("src")).unwrap();
+        let module = folder.strip_prefix(src).unwrap().iter().map(|name| name.to_string_lossy().into_owned());
+        Source::read(&folder.join("mod.rs"), module.collect(), false)
+    }
+
+    fn describe(&self, import: &Import) -> String {
+        let file = import.file.strip_prefix(&self.root_dir).unwrap();
+        let path = [&self.root_module[..], &import.path].concat();
+        format!("{} uses crate::{}", file.display(), path.join("::"))
     }
 
     /// Returns the top-level module that a name at the crate root belongs to: the module of that name, or the
@@ -297,8 +327,8 @@ fn reports_a_cycle_with_its_imports() {
 #[test]
 fn finds_cycles_between_the_children_of_a_module() {
     let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("parent");
-    fs::create_dir(&folder).unwrap();
+    let folder = dir.path().join("src/parent");
+    fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("mod.rs"), "mod a { use super::b::B; } mod b; pub use self::a::A;").unwrap();
     for (text, count) in [
         ("use super::a::A;", 1),
@@ -309,6 +339,31 @@ fn finds_cycles_between_the_children_of_a_module() {
     ] {
         fs::write(folder.join("b.rs"), text).unwrap();
         assert_eq!(cycles_below(&folder).len(), count, "{text}");
+    }
+}
+
+#[test]
+fn finds_imports_against_the_layers() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().join("src/outer/parent");
+    fs::create_dir_all(folder.join("high")).unwrap();
+    fs::write(
+        folder.join("mod.rs"),
+        "mod top { use super::high::H; } mod high { mod a; mod b {} } mod low {}",
+    )
+    .unwrap();
+    let layers = [("low", ""), ("high::a", "low"), ("high::b", "low"), ("high", "low high::a high::b")];
+    for (text, count) in [
+        ("use super::super::low::L;", 0),
+        ("use crate::outer::parent::high::a::A;", 0),
+        ("use crate::top::T;", 0),
+        ("use super::H;", 1),
+        ("use super::b::B;", 1),
+        ("use crate::outer::parent::top::T;", 1),
+        ("fn f() { super::super::in_root() }", 1),
+    ] {
+        fs::write(folder.join("high/a.rs"), text).unwrap();
+        assert_eq!(against_layers(&folder, &layers).len(), count, "{text}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! `mirror adopt`: accepts the remote that this machine sees as the mirror's copy, without filling it.
 //!
 //! A mirror recognizes its copy by a *marker* file, and a board that does not find the marker is *stray*; see
-//! `proof`. Only the owner may adopt a remote without one, because a mistyped password looks like an emptied
+//! `copy`. Only the owner may adopt a remote without one, because a mistyped password looks like an emptied
 //! remote. While another board still finds the marker, the remote was not emptied, so the command refuses.
 
 use std::io::{IsTerminal as _, stdin};
@@ -11,34 +11,26 @@ use serde_json::json;
 
 use super::{
     args::MirrorAdopt,
-    audit::{Audit, board_name},
-    batch::BatchSender,
-    bucket::has_deletion_rule,
-    disk::LocalDisk,
+    copy::{
+        audit::{Audit, board_name},
+        batch::BatchSender,
+        bucket::has_deletion_rule,
+        proof::CopyIdentity,
+        record,
+    },
     machine::sync_disks,
-    open::with_mirror,
-    proof::CopyIdentity,
-    rclone_log::remote_error,
-    record,
-    remote::RemoteAccess,
+    remote::{LocalDisk, RemoteAccess, remote_error},
 };
 use crate::{
     exit::Exit,
     terminal::{console::Console, prompt::ask_yes_no, text::clean},
 };
-use client::{Client, Error, Kind};
+use client::{Error, Kind};
 
 const TEST_PASSWORD: &str = "A mistyped password looks like an emptied remote. Test the password first: get a new \
                                  picture back with the one that you wrote down (docs/mirror.md#get-everything-back).";
 
-pub async fn run(args: &MirrorAdopt, client: &Client, console: &Console) -> Result<Exit, Error> {
-    with_mirror(&args.name, args.to.as_ref(), client, console, async |audit, stored| {
-        confirm_and_adopt(args, audit, stored, console).await
-    })
-    .await
-}
-
-async fn confirm_and_adopt(
+pub async fn run(
     args: &MirrorAdopt,
     audit: Audit<'_>,
     stored: Mirror,

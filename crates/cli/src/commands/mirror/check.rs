@@ -1,5 +1,5 @@
 //! `mirror check`: reads back all files that count as sent, one batch at a time. With `--send`, it also sends
-//! the missing ones. See `audit` for the terms *position*, *proof* and *marker*.
+//! the missing ones. See `copy` for the terms *position*, *proof* and *marker*.
 //!
 //! The check never changes the position, and leaves unsent files to the mirror's worker, so both can run at
 //! once.
@@ -11,24 +11,25 @@ use serde_json::json;
 use super::{
     adopt::{check_new_copy, needs_marker},
     args::MirrorCheck,
-    audit::Audit,
-    batch::BatchSender,
-    compare::{Comparison, find},
+    copy::{
+        audit::Audit,
+        batch::BatchSender,
+        compare::{Comparison, find},
+        names::is_folder,
+        position::covers,
+        proof::{CopyIdentity, is_recent_file},
+        record,
+        worker::first_batch,
+    },
     machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
-    names::is_folder,
-    open::with_mirror,
-    position::covers,
-    proof::{CopyIdentity, is_recent_file},
-    rclone_log::remote_error,
-    record,
-    worker::first_batch,
+    remote::remote_error,
 };
 use crate::{
     exit::Exit,
     json_output,
     terminal::{console::Console, spinner::Spinner, text::counted},
 };
-use client::{Client, Error, Kind};
+use client::{Error, Kind};
 
 /// The number of files with each result, as `-o json` prints it.
 #[derive(Default, Serialize)]
@@ -54,14 +55,7 @@ struct CopyCheck<'a> {
     has_loss: bool,
 }
 
-pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Result<Exit, Error> {
-    with_mirror(&args.name, args.to.as_ref(), client, console, async |audit, stored| {
-        check_copy(args, audit, stored, console).await
-    })
-    .await
-}
-
-async fn check_copy(
+pub async fn run(
     args: &MirrorCheck,
     audit: Audit<'_>,
     stored: Mirror,
@@ -108,11 +102,10 @@ async fn adopt(audit: Audit<'_>, stored: &Mirror) -> Result<(), Error> {
 impl CopyCheck<'_> {
     /// Compares all sent files with the remote, newest first, and repairs or reports the missing ones.
     async fn compare_all(&mut self, stored: &Mirror) -> Result<(), Error> {
-        let Audit { client, settings, .. } = self.audit;
         let position = stored.position.clone().unwrap_or_default();
         let mut through = u64::MAX;
         while through > 0 {
-            let page = client.list_written_files(&settings.prefix, Revisions { after: 0, through }).await?;
+            let page = self.audit.written_files(Revisions { after: 0, through }).await?;
             let (range, files) = first_batch(page, STAGED_MAX_BYTES, |file| file.size).ok_or_else(|| {
                 Error::new(
                     Kind::NotExecuted,

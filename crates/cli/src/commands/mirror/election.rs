@@ -15,14 +15,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     args::Mirror,
-    audit::{Audit, CHECK_PERIOD, board_name},
-    bucket::{is_awaited, is_outside_bucket, lacks_expected_files},
-    disk::LocalDisk,
-    proof::CopyIdentity,
-    rclone_log::{is_refused, is_remote_error},
-    record,
-    remote::{Remote, refused_pause},
-    worker::MirrorWorker,
+    copy::{
+        audit::{Audit, CHECK_PERIOD, board_name},
+        bucket::{is_awaited, is_outside_bucket, lacks_expected_files},
+        proof::CopyIdentity,
+        record,
+        worker::MirrorWorker,
+    },
+    remote::{LocalDisk, Remote, is_refused, is_remote_error, refused_pause},
 };
 use crate::{
     connect::connect,
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn a_refused_connection_outwaits_the_firewall() {
-        let pause = |why| retry_pause(&super::super::rclone_log::remote_error(why), Duration::ZERO).as_secs();
+        let pause = |why| retry_pause(&super::super::remote::remote_error(why), Duration::ZERO).as_secs();
         assert!(pause("dial tcp 192.0.2.1:22: connect: connection refused") > 30);
         assert!(pause("couldn't connect SSH: ssh: handshake failed: EOF") > 30);
         assert!(pause("status code: 500") < 30);

@@ -4,9 +4,9 @@ use proto::v1::{Mirror, MirrorSettings};
 use serde_json::json;
 
 use super::{
-    bucket::lacks_expected_files,
+    copy::bucket::lacks_expected_files,
+    copy::proof::{needs_comparison, verified_ms},
     machine::now_ms,
-    proof::{needs_comparison, verified_ms},
 };
 use crate::{
     exit::Exit,

@@ -1,5 +1,5 @@
-//! What all layers use of this machine: its clock, a sync of its disks, and temporary folders in memory, which
-//! spare the SD card.
+//! What the layers need of this machine: its clock, a sync of its disks, and temporary folders in memory,
+//! which spare the SD card.
 
 use std::{env, io, path::PathBuf, time::UNIX_EPOCH};
 

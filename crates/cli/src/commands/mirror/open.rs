@@ -5,17 +5,17 @@ use std::{env, path::Path};
 use proto::v1::{Mirror, MirrorSettings};
 
 use super::{
-    audit::Audit,
+    copy::{audit::Audit, record},
     election::fingerprint_of,
-    rclone_log::is_refused,
-    record,
-    remote::{Remote, with_retries},
+    remote::{Remote, is_refused, with_retries},
 };
 use crate::{
+    connect::connect,
     exit::Exit,
+    settings::Settings,
     terminal::{console::Console, text::clean},
 };
-use client::{Client, Error, Kind};
+use client::{Error, Kind};
 
 /// The folder with the settings of the mirrors that systemd runs.
 const UNIT_SETTINGS: &str = "/etc/rusty-kv/mirror";
@@ -24,10 +24,11 @@ const UNIT_SETTINGS: &str = "/etc/rusty-kv/mirror";
 pub async fn with_mirror(
     name: &str,
     to: Option<&String>,
-    client: &Client,
+    login: &Settings,
     console: &Console,
     command: impl AsyncFnOnce(Audit<'_>, Mirror) -> Result<Exit, Error>,
 ) -> Result<Exit, Error> {
+    let client = &connect(login).await?.for_transfer();
     let Some(stored) = record::fetch(client, name).await? else {
         return Ok(no_such_mirror(name, console));
     };

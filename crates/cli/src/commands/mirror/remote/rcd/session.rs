@@ -24,13 +24,11 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{
+use super::{daemon::Daemon, spares::SpareConnections, turns::Turns};
+use crate::commands::mirror::remote::common::{
     config::FileServer,
-    daemon::Daemon,
     disk::{self, LocalDisk},
     rclone_log::{is_failed_login, remote_error},
-    spares::SpareConnections,
-    turns::Turns,
 };
 use crate::files::walk::LocalFile;
 use client::Error;

@@ -18,10 +18,10 @@ use std::{
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 
-use super::{
+use super::session::{ListedFile, Session, Upload};
+use crate::commands::mirror::{
     machine::{cannot_stage, now_ms},
-    rclone_log::{FileVerdict, RcloneResult, UploadSource, is_name_forbidden},
-    session::{ListedFile, Session, Upload},
+    remote::common::rclone_log::{FileVerdict, RcloneResult, UploadSource, is_name_forbidden},
 };
 use crate::{
     exclude::Exclude,

@@ -21,9 +21,7 @@ use std::{
     time::Duration,
 };
 
-use proto::v1::{
-    ListWrittenFilesResponse as Page, Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile,
-};
+use proto::v1::{ListWrittenFilesResponse as Page, Mirror, MirrorPosition, Revisions, WrittenFile};
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep},
@@ -33,15 +31,16 @@ use self::lanes::Lanes;
 use super::{
     audit::{Audit, CHECK_PERIOD, is_other_copy},
     batch::BatchSender,
-    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
     position::{complete, newest_gap},
     proof::is_recent_file,
-    rclone_log::is_refused,
     record,
-    remote::refused_pause,
+};
+use crate::commands::mirror::{
+    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
+    remote::{is_refused, refused_pause},
 };
 use crate::terminal::{console::Console, escape::escape, text::counted};
-use client::{Client, Error};
+use client::Error;
 
 const POLL_PERIOD: Duration = Duration::from_secs(2);
 const SAVE_PERIOD: Duration = Duration::from_secs(60);
@@ -55,12 +54,10 @@ const FAILURE_PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// The state that the loops share. They all run in one task, so cells are enough.
 pub struct MirrorWorker<'a> {
-    client: &'a Client,
     audit: Audit<'a>,
     sender: BatchSender<'a>,
     lanes: Lanes,
     console: &'a Console,
-    settings: MirrorSettings,
     /// The id that the copy had when the worker started. A save fails if it has changed.
     copy_id: u64,
     is_stray: bool,
@@ -102,12 +99,10 @@ impl<'a> MirrorWorker<'a> {
         MirrorWorker {
             copy_id,
             is_stray,
-            client: audit.client,
             audit,
             sender: BatchSender::new(audit.client, audit.remote, &audit.settings.prefix),
             lanes: Lanes::default(),
             console,
-            settings: stored.settings.unwrap_or_default(),
             position: position.into(),
             receipts: RefCell::default(),
             is_changed: false.into(),
@@ -225,10 +220,7 @@ impl<'a> MirrorWorker<'a> {
     async fn send_new(&self) -> Result<(), Error> {
         loop {
             let after = self.position.borrow().head;
-            let page = self
-                .client
-                .list_written_files(&self.settings.prefix, Revisions { after, through: u64::MAX })
-                .await?;
+            let page = self.audit.written_files(Revisions { after, through: u64::MAX }).await?;
             let has_writes = page.has_writes;
 
             if let Some((range, files)) = first_batch(page, NEW_BATCH_BYTES, staged_bytes) {
@@ -271,7 +263,7 @@ impl<'a> MirrorWorker<'a> {
             };
 
             pause = POLL_PERIOD;
-            let page = self.client.list_written_files(&self.settings.prefix, gap).await?;
+            let page = self.audit.written_files(gap).await?;
             let Some((range, mut files)) = first_batch(page, STAGED_MAX_BYTES, |file| file.size) else {
                 continue;
             };

@@ -1,9 +1,14 @@
-//! The remote, as far as this board's credential lets it see: which names are taken, and whether the *marker*
-//! is there, the file that identifies the mirror's copy.
+//! Stores, looks up and reads files at the *remote*, rclone's destination, as far as this board's credential
+//! allows. Only [`Remote`] chooses how to drive rclone: by [`runs`], or through the daemon [`rcd`].
 //!
-//! A *probe* is a small test file, which is written where the credential may not look names up.
+//! A *marker* is the file that identifies the mirror's copy. A *probe* is a small test file, which is written
+//! where the credential may not look names up.
 //!
 //! A name is free only if a lookup has succeeded and has not found it.
+
+mod common;
+mod rcd;
+mod runs;
 
 use std::{
     cell::Cell,
@@ -14,16 +19,18 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use super::{
-    disk::{self, DiskJob},
-    machine::{cannot_stage, sync_disks, temp_dir_in_memory},
-    parts::PartWriter,
-    rclone::{ADD, LOOKUP_NAMES_MAX, Rclone, ReadOutcome, WRITE_UNCHECKED},
-    rclone_log::{
-        FileVerdict, RcloneResult, UploadSource, is_denied, is_refused, is_root_denied, remote_error,
-    },
-    session::Session,
+pub use self::common::disk::LocalDisk;
+pub use self::common::rclone_log::{
+    FileVerdict, RcloneResult, UploadSource, is_refused, is_remote_error, remote_error,
 };
+pub use self::runs::{LOOKUP_NAMES_MAX, ReadOutcome};
+use self::{
+    common::disk::{self, DiskJob},
+    common::rclone_log::{is_denied, is_root_denied},
+    rcd::{PartWriter, Session},
+    runs::{ADD, Rclone, WRITE_UNCHECKED},
+};
+use super::machine::{cannot_stage, sync_disks, temp_dir_in_memory};
 use crate::terminal::{console::Console, text::clean};
 use client::Error;
 
@@ -148,6 +155,7 @@ impl Remote {
                 return Ok(run);
             }
         }
+        // This is also the fallback if rclone does not start with `ADD`.
         match self.session().await? {
             Some(session) => Box::pin(self.part_writer.write(session, source)).await,
             None => self.rclone.copy(WRITE_UNCHECKED, source).await,

@@ -13,7 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::rclone_log::RcloneResult;
+use crate::commands::mirror::remote::RcloneResult;
 use client::{Client, Error, Sink};
 
 const REQUEST_MAX_BYTES: u64 = 16 << 10;

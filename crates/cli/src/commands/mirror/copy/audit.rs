@@ -1,29 +1,27 @@
 //! Checks that the remote still holds the mirror's copy, and records the findings in the cluster.
 //!
-//! The cluster stores a mirror's *position*, which says which revisions have been sent, and its *proof*,
-//! which holds these findings. The *marker* is a file at the remote that identifies the copy.
-//!
-//! A board that sees another copy than the position describes is *stray*. It is recorded for the alert
-//! `mirror-broken`, and changes neither the marker nor the position.
+//! A stray board is recorded for the alert `mirror-broken`, and changes neither the marker nor the position.
+//! See [`super`] for the terms.
 
 use std::{io, time::Duration};
 
-use proto::v1::{Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile};
+use proto::v1::{ListWrittenFilesResponse, Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile};
 use rustix::system::uname;
 
 use super::{
     bucket::has_files,
     compare::{Comparison, find},
-    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
     names::{is_folder, name_of_file},
     position::covers,
     proof::{
         CopyIdentity, identity_if_absent, is_marker_due, is_read_back_due, is_recent_file, marker_name,
         record_board,
     },
-    rclone_log::remote_error,
     record,
-    remote::{Remote, RemoteAccess},
+};
+use crate::commands::mirror::{
+    machine::{STAGED_MAX_BYTES, now_ms, sync_disks},
+    remote::{Remote, RemoteAccess, remote_error},
 };
 use crate::terminal::escape::escape;
 use client::{Client, Error, Kind};
@@ -52,6 +50,11 @@ impl Audit<'_> {
     pub async fn stored(&self) -> Result<Mirror, Error> {
         let stored = record::fetch(self.client, &self.settings.name).await?;
         stored.filter(|stored| self.is_ours(stored)).ok_or_else(record::changed_error)
+    }
+
+    /// Returns the newest page of the mirror's files in this range.
+    pub async fn written_files(&self, range: Revisions) -> Result<ListWrittenFilesResponse, Error> {
+        self.client.list_written_files(&self.settings.prefix, range).await
     }
 
     /// Returns whether the record has the same prefix and destination as this board's settings.
@@ -302,10 +305,7 @@ impl Audit<'_> {
         let mut files = Vec::new();
         let mut through = position.head;
         while files.is_empty() && through > 0 {
-            let page = self
-                .client
-                .list_written_files(&self.settings.prefix, Revisions { after: 0, through })
-                .await?;
+            let page = self.written_files(Revisions { after: 0, through }).await?;
             through = page.revisions.unwrap_or_default().after;
             files = page.files;
             files.retain(|file| covers(&position, file.revision) && !is_folder(file));

@@ -20,10 +20,11 @@ use tempfile::TempDir;
 use super::{
     compare::{Comparison, compare},
     http_source,
-    machine::{STAGED_MAX_BYTES, cannot_stage, temp_dir_in_memory},
     names::{NAMES_MAX, is_folder, name_of_file, skeleton},
-    rclone_log::{FileVerdict, RcloneResult, UploadSource},
-    remote::{Remote, RemoteAccess},
+};
+use crate::commands::mirror::{
+    machine::{STAGED_MAX_BYTES, cannot_stage, temp_dir_in_memory},
+    remote::{FileVerdict, RcloneResult, Remote, RemoteAccess, UploadSource},
 };
 use crate::{files::report::is_fatal, lost_blobs};
 use client::{Client, Error, Folder, WallTime};

@@ -8,7 +8,7 @@ use std::{cell::Cell, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use super::config::FileServer;
+use crate::commands::mirror::remote::common::config::FileServer;
 
 /// How long spare connections stay after requests last ran at once. This outlasts the pauses within a backlog.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -181,7 +181,8 @@ pub fn is_denied(why: &str) -> bool {
     )
 }
 
-/// Returns whether rclone has not started, because it may not look up the folder that `crypt` wraps (since 1.72).
+/// Returns whether rclone (since 1.72) has not started, because it may not look up the folder that `crypt`
+/// wraps.
 pub fn is_root_denied(why: &str) -> bool {
     why.contains("create file system") && why.contains("HeadObject") && is_denied(why)
 }

@@ -5,11 +5,10 @@ use std::{fs::File, path::Path};
 
 use proto::v1::WrittenFile;
 
-use super::{
+use super::names::{NAMES_MAX, name_of_file};
+use crate::commands::mirror::{
     machine::temp_dir_in_memory,
-    names::{NAMES_MAX, name_of_file},
-    rclone::{LOOKUP_NAMES_MAX, ReadOutcome},
-    remote::{Remote, with_retries},
+    remote::{LOOKUP_NAMES_MAX, ReadOutcome, Remote, with_retries},
 };
 use client::Error;
 

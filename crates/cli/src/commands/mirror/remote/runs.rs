@@ -15,12 +15,12 @@ use serde::Deserialize;
 use tempfile::TempDir;
 use tokio::{io::AsyncReadExt as _, process::Command};
 
-use super::{
+use super::common::{
     config::{Destination, join, split_remote},
     disk::{self, LocalDisk},
-    machine::{cannot_stage, temp_dir_in_memory},
     rclone_log::{RcloneResult, UploadSource, is_damage, is_refused, is_withheld, remote_error},
 };
+use crate::commands::mirror::machine::{cannot_stage, temp_dir_in_memory};
 use crate::terminal::text::clean;
 use client::{Error, Kind};
 

@@ -12,7 +12,7 @@ use std::cell::Cell;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::{config::FileServer, machine::STAGED_MAX_BYTES};
+use crate::commands::mirror::{machine::STAGED_MAX_BYTES, remote::common::config::FileServer};
 
 /// How many files of a batch are in transit at once by FTP and SMB. This is rclone's own default.
 const PARALLEL_FILES: usize = 4;

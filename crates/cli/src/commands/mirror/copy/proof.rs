@@ -1,8 +1,6 @@
-//! What a marker proves, and when a mirror counts as verified. Pure.
+//! What a marker proves, and when a mirror counts as verified. Pure. See [`super`] for the terms.
 //!
-//! The worker writes a *marker*, a small dated file, into its copy twice a day. The cluster remembers the
-//! newest marker in the mirror's *proof*, with the results of the other checks. A board that does not find
-//! that marker is *stray*: it may see another copy, so nothing that it sends counts as sent.
+//! The worker writes a dated marker twice a day. Nothing that a stray board sends counts as sent.
 
 use std::time::Duration;
 
