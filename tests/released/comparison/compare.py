@@ -1,7 +1,9 @@
-"""Runs every script with each released version and with the new programs, and then a mixed cluster of the two.
-Reports like a test binary of cargo.
+"""Runs every script with the new programs, and compares the results with those recorded of each released version.
+Then runs a mixed cluster with each. Reports like a test binary of cargo.
 
-    compare.py SERVER CLIENT [SCRIPT | mixed]...
+    compare.py SERVER CLIENT [--record] [SCRIPT | mixed]...
+
+With --record, the released programs run the scripts too, and their recordings are replaced.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import judge
+import recordings
 import sandbox
 import script
 import test_rules
@@ -53,6 +56,7 @@ PARALLEL_RUNS = 6
 EXIT_UNKNOWN = "4"
 # Selects the mixed clusters, as the name of a script selects that script.
 MIXED = "mixed"
+RECORD = "--record"
 LAST_WITHOUT_RELAY_STREAM = "0.6.0"
 
 # The node and the client of each version.
@@ -160,8 +164,23 @@ def compare_all(runs: Runs, scripts: list[Path], intended: list[judge.Intended],
     return results
 
 
-def check_programs(new: list[Path], names: list[str], intended: list[judge.Intended]) -> Results:
-    """Without names, everything is checked."""
+def record(folder: Path, programs: Programs, shim: Path, scripts: list[Path]) -> None:
+    runs = observe_all(folder, programs, shim, scripts)
+    for path in scripts:
+        recordings.save(path, {release.version: runs[release.version, path] for release in RELEASES})
+
+
+def load_recordings(scripts: list[Path]) -> Runs:
+    versions = [release.version for release in RELEASES]
+    try:
+        return {(version, path): facts for path in scripts for version, facts in recordings.load(path, versions).items()}
+    except recordings.Outdated as why:
+        sys.exit(f"{why}; record again with {RECORD}, as tests/released/README.md describes")
+
+
+def check_programs(new: list[Path], words: list[str], intended: list[judge.Intended], has_releases: bool) -> Results:
+    """Without names among the `words`, everything is checked. Mixed clusters need the released programs."""
+    names = [word for word in words if word != RECORD]
     named = [script.SCRIPTS / f"{name}.txt" for name in names if name != MIXED]
     scripts = named if names else sorted(script.SCRIPTS.glob("*.txt"))
     results: Results = {}
@@ -169,11 +188,13 @@ def check_programs(new: list[Path], names: list[str], intended: list[judge.Inten
     with tempfile.TemporaryDirectory(prefix="released-", dir="/var/tmp") as scratch:
         folder = Path(scratch)
         shim = sandbox.build_shim(folder)
-        programs = {NEW: new} | unpack_releases(folder)
+        programs = {NEW: new} | (unpack_releases(folder) if has_releases else {})
+        if RECORD in words:
+            record(folder, programs, shim, scripts)
         if scripts:
-            runs = observe_all(folder, programs, shim, scripts)
+            runs = load_recordings(scripts) | observe_all(folder, {NEW: new}, shim, scripts)
             results |= compare_all(runs, scripts, intended, is_complete=not names)
-        if not names or MIXED in names:
+        if has_releases and (not names or MIXED in names):
             results |= check_mixed_clusters(folder, programs, shim)
     return results
 
@@ -184,23 +205,25 @@ def check_rules() -> Results:
     return {name: [trace for _, trace in outcome.errors + outcome.failures] for name, outcome in outcomes.items()}
 
 
-def reason_to_skip(released: Path) -> str | None:
+def why_no_releases(released: Path) -> str | None:
     if missing := [release.commit for release in RELEASES if not (released / release.commit).is_dir()]:
         return f"{released} lacks the released programs {', '.join(missing)}; run `cargo xtask build-released`"
-    if platform.machine() != "x86_64":
-        return "the released programs are for amd64"
-    return None if sandbox.is_available() else "the comparison needs root or user namespaces"
+    return None if platform.machine() == "x86_64" else "the released programs are for amd64"
 
 
 def main() -> int:
-    server, client, *names = sys.argv[1:]
+    server, client, *words = sys.argv[1:]
     intended = judge.parse_intended((script.ROOT / "intended.txt").read_text())
     changelog = (CHECKOUT / "CHANGELOG.md").read_text()
     results = check_rules()
     results["changelog_has_intended_differences"] = [str(line) for line in intended if not line.is_in(changelog)]
-    reason = reason_to_skip(PROGRAMS)
-    if not reason:
-        results |= check_programs([Path(server).resolve(), Path(client).resolve()], names, intended)
+    no_sandbox = None if sandbox.is_available() else "the comparison needs root or user namespaces"
+    reason = no_sandbox or why_no_releases(PROGRAMS)
+    if reason and RECORD in words:
+        sys.exit(f"cannot record: {reason}")
+    if not no_sandbox:
+        new = [Path(server).resolve(), Path(client).resolve()]
+        results |= check_programs(new, words, intended, has_releases=not reason)
     for name, faults in results.items():
         print(f"test {name} ... {'FAILED' if faults else 'ok'}", *faults, sep="\n    ")
     failed = sum(map(bool, results.values()))

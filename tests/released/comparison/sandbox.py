@@ -11,7 +11,9 @@ import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-UNSHARE = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+UNSHARE = ["unshare", "--map-root-user", "--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
+# Names of logins contain it, and recordings must hold on every machine.
+HOSTNAME = "board"
 HTTP_ADDRESS = ("127.0.0.1", 5180)
 FTP_ADDRESS = ("127.0.0.1", 5121)
 STEP_TIMEOUT_S = 90
@@ -38,6 +40,7 @@ class Shell:
     def __init__(self, home: Path, server: Path, client: Path, shim: Path) -> None:
         with socket.socket() as handle:
             fcntl.ioctl(handle, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+        socket.sethostname(HOSTNAME)
         self.home = home
         programs = home / ".bin"
         programs.mkdir()

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import random
+import tempfile
 import unittest
+from pathlib import Path
 
 import facts
 import judge
+import recordings
+import script
 from request import Request
 from script import Step
 
@@ -56,3 +60,25 @@ class Rules(unittest.TestCase):
             runs = [bytes([chance.choice(b"{}*%'\n\xff a1")]) * chance.choice([1, 1, 15, 16, 99]) for _ in range(20)]
             request = Request("PUT", "/a?b=", {"c": "d: e=f"}, {"as": "all"}, b"".join(runs))
             self.assertEqual(Request.parse(request.line()), request, seed)
+
+    def test_a_recording_is_refused_once_its_script_or_observer_has_changed(self) -> None:
+        recording = {"1": {"step": {"exit": "0"}}}
+        with tempfile.TemporaryDirectory() as name:
+            folder = Path(name)
+            path, observer = folder / "script.txt", folder / "observe.py"
+            for changed in (path, observer):
+                for file in (path, observer):
+                    file.write_text("before")
+                recordings.save(path, recording, folder, [observer])
+                self.assertEqual(recordings.load(path, ["1"], folder, [observer]), recording)
+                self.assertRaises(recordings.Outdated, recordings.load, path, ["1", "2"], folder, [observer])
+
+                changed.write_text("after")
+                self.assertRaises(recordings.Outdated, recordings.load, path, ["1"], folder, [observer])
+
+    def test_the_hash_covers_every_module_of_the_observer(self) -> None:
+        modules = {file.stem: file for file in recordings.OBSERVER if file.suffix == ".py"}
+        local = {file.stem for file in (script.ROOT / "comparison").glob("*.py")}
+        for file in modules.values():
+            imported = {line.split()[1] for line in file.read_text().splitlines() if line.startswith(("import ", "from "))}
+            self.assertLessEqual(imported & local, modules.keys(), file.name)
