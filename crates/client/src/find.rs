@@ -167,9 +167,10 @@ async fn search(
     // Skip the browse if exactly one remembered cluster answers; others of its name may no longer exist. With
     // a login this is also safer, because anybody can answer a multicast query.
     let is_named = wanted.is_some() || login.is_some();
+    let login_id = login.map(|login| login.cluster_id);
     if is_named {
         probes.settle(deadline).await;
-        if let [cluster] = &probes.proven()[..] {
+        if let [cluster] = &only_login_cluster(login_id, probes.proven(), Vec::new()).0[..] {
             return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
         }
     }
@@ -193,10 +194,7 @@ async fn search(
         seen.unwrap_or_default()
     };
 
-    let (proven, seen) = match login {
-        Some(login) => only_login_cluster(login.cluster_id, proven, seen),
-        None => (proven, seen),
-    };
+    let (proven, seen) = only_login_cluster(login_id, proven, seen);
     // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
     // to say so, because advice to log in would mislead the user.
     choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(not_found)
@@ -269,16 +267,24 @@ fn with_login_addresses(
     known
 }
 
-/// Drops all clusters but the login's, if that one is in sight. The login works for no other, and anybody can
-/// announce another cluster just to have the user refused.
+/// Drops all clusters but the login's, if there is a login and its cluster is in sight. The login works for no
+/// other, and anybody can announce another cluster just to have the user refused.
 ///
-/// After a recovery the cluster has an id that no login knows, so nothing is dropped.
+/// A login keeps the cluster's first id, and a recovery gives the cluster a new one. So a cluster with another id
+/// that is proven with this login was recovered, and replaces any old boards that have returned.
 fn only_login_cluster(
-    id: ClusterId,
+    login_id: Option<ClusterId>,
     mut proven: Vec<KnownCluster>,
     mut seen: Vec<Seen>,
 ) -> (Vec<KnownCluster>, Vec<Seen>) {
-    if proven.iter().any(|cluster| cluster.id == id) || seen.iter().any(|node| node.cluster_id == Some(id)) {
+    let Some(id) = login_id else { return (proven, seen) };
+
+    if proven.iter().any(|cluster| cluster.id != id) {
+        proven.retain(|cluster| cluster.id != id);
+        seen.retain(|node| proven.iter().any(|cluster| node.cluster_id == Some(cluster.id)));
+    } else if proven.iter().any(|cluster| cluster.id == id)
+        || seen.iter().any(|node| node.cluster_id == Some(id))
+    {
         proven.retain(|cluster| cluster.id == id);
         seen.retain(|node| node.cluster_id == Some(id));
     }
@@ -533,18 +539,24 @@ mod tests {
         let own = ClusterId([1; 16]);
         let others =
             || vec![seen_node(2, "home", Some(2)), seen_node(3, "home", None), seen_node(4, "home", Some(1))];
-        let (proven, seen) = only_login_cluster(
-            own,
-            vec![remembered(1, "home", "pi7"), remembered(3, "home", "pi8")],
-            others(),
-        );
+        let (proven, seen) = only_login_cluster(Some(own), vec![remembered(1, "home", "pi7")], others());
         assert_eq!(addresses(&choose_cluster(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
 
-        let (proven, seen) = only_login_cluster(ClusterId([9; 16]), vec![], others());
+        let (proven, seen) = only_login_cluster(Some(ClusterId([9; 16])), vec![], others());
         assert!(
             choose_cluster(None, proven, seen).is_err(),
             "none of them is its own: which is meant must be said"
         );
+    }
+
+    #[test]
+    fn login_stays_with_the_recovered_cluster_when_the_old_boards_return() {
+        let (old, recovered) = (remembered(1, "home", "pi2"), remembered(2, "home", "pi1"));
+        for proven in [vec![old.clone(), recovered.clone()], vec![recovered]] {
+            let (proven, seen) =
+                only_login_cluster(Some(old.id), proven, vec![seen_node(3, "home", Some(1))]);
+            assert_eq!(addresses(&choose_cluster(None, proven, seen).unwrap()), ["pi1:50051"]);
+        }
     }
 
     #[test]
