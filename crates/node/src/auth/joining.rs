@@ -7,7 +7,7 @@
 //! again resumes the join.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -25,7 +25,7 @@ use tokio::{
 use tonic::transport::Endpoint;
 use trust::{KeyPair, Token};
 
-use super::membership_check::check_membership;
+use super::{admission::TOKEN_UNKNOWN, membership_check::check_membership};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
@@ -192,13 +192,15 @@ async fn obtain_credentials(
                   cluster join TOKEN --addr HOST`";
     let mut last_error = not_executed(Reason::UnknownNode, message);
     let mut met_a_member = false;
+    // The leaders that do not know the token. They are not asked again, because they count wrong tokens.
+    let mut unknown_at = BTreeMap::new();
     let started_at = Instant::now();
     let dial = |address: String| async move { (connect(&address, token.ca_hash).await, address) };
 
     for round in 0..ROUNDS {
-        // The search is repeated until a member answers, because anybody can announce nodes that do not
-        // exist.
-        if !is_given && !met_a_member {
+        // The search is repeated, because anybody can announce nodes that do not exist. And after a recovery, the
+        // first to answer may be an old board, which has the cluster's name and authority too.
+        if !is_given {
             for announced in search(node, round > 0).await {
                 if !addresses.contains(&announced) {
                     addresses.push(announced);
@@ -218,6 +220,9 @@ async fn obtain_credentials(
             Staggered::new(untried.into_iter().chain(already_tried).take(CANDIDATES_MAX).cloned().map(dial));
         for _ in 0..CANDIDATES_MAX {
             let Some((connection, address)) = dials.next().await else { break };
+            if unknown_at.contains_key(&address) {
+                continue;
+            }
             tried.insert(address.clone());
             match request_admission(node, token, (&key, &csr), &address, connection).await {
                 Ok((credentials, mut members)) => {
@@ -228,6 +233,9 @@ async fn obtain_credentials(
                     let detail = status.detail();
                     met_a_member |= detail.reason() != Reason::UnknownNode;
                     match detail.reason() {
+                        Reason::NotAdmitted if !is_given && status.message() == TOKEN_UNKNOWN => {
+                            unknown_at.insert(address, status.clone());
+                        }
                         Reason::NotAdmitted
                         | Reason::Removed
                         | Reason::OtherCluster
@@ -241,6 +249,13 @@ async fn obtain_credentials(
                     last_error = status;
                 }
             }
+        }
+
+        // From the second round on, the search has found all boards.
+        if round > 0
+            && let Some((_, refusal)) = unknown_at.pop_first()
+        {
+            return Err(refusal);
         }
     }
 

@@ -21,6 +21,7 @@ use tokio::{
 use trust::{KeyPair, Token};
 
 use super::{
+    admission::TOKEN_UNKNOWN,
     joining::{CANDIDATES_MAX, ROUND_PAUSE, ROUNDS, call_admit, connect, parse_token, search},
     summary::summarize,
 };
@@ -169,7 +170,7 @@ fn rank(error: &Error) -> u8 {
     match error.reason() {
         Reason::UnknownNode => 0,
         Reason::NotLeader | Reason::NoLeader | Reason::LeaderChanged | Reason::TimedOut => 1,
-        Reason::NotAdmitted if error.message() == super::admission::TOKEN_UNKNOWN => 2,
+        Reason::NotAdmitted if error.message() == TOKEN_UNKNOWN => 2,
         _ => 3,
     }
 }

@@ -2,18 +2,32 @@
 
 use std::process::Output;
 
-use e2e::{Cluster, Node, eventually, on_lan, output_text};
+use e2e::{Cluster, Node, eventually, expect_exit, on_lan, output_text, token_in};
 use rustix::process::Signal;
 
 const LIMIT_S: u64 = 90;
 
 #[test]
 #[ignore = "end-to-end"]
-fn both_sides_of_a_closed_cluster_raise_the_alert() {
+fn alert_of_a_closed_cluster_ends_when_the_old_boards_have_joined() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-split", &lan.boards);
         cluster.close(3).await;
         split(&mut cluster).await;
+
+        // Both find the recovered cluster by mDNS, although an old board answers too: one is blank, and one has data.
+        let token = token_in(&output_text(&cluster.nodes[0].local_cli(&["token", "new"])));
+        cluster.nodes[1].kill();
+        std::fs::remove_dir_all(cluster.nodes[1].data_dir()).unwrap();
+        cluster.nodes[1].start();
+        let is_up = async || std::os::unix::net::UnixStream::connect(cluster.nodes[1].socket()).is_ok();
+        eventually(LIMIT_S, "the blank board is up", is_up, |is_up| *is_up).await;
+        for node in &cluster.nodes[1..] {
+            expect_exit(&node.local_cli(&["cluster", "join", &token, "--yes", cluster.name()]), 0);
+        }
+
+        let alerts = async || alerts(&cluster.nodes[0]);
+        eventually(LIMIT_S, "the alert ends", alerts, |text| text.contains("no alerts")).await;
     });
 }
 
