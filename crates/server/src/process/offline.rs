@@ -38,8 +38,8 @@ pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
         log::info!(
             data_dir:% = config.data_dir.display(), last:% = last;
             "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \
-             add other nodes (if one is still an old member, move its data away first): run the command that \
-             `sudo rusty-kv token new` prints or, in an open cluster, `rusty-kv member add`"
+             add other nodes: run the command that `sudo rusty-kv token new` prints. In an open cluster, move an \
+             old member's data away first, and run `rusty-kv member add`"
         );
         Ok(())
     })

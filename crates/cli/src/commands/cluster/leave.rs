@@ -121,7 +121,11 @@ impl Departure<'_> {
         };
 
         if given != own.cluster_name {
-            let message = format!("that is not the name of this board's cluster (it is called {name})");
+            let message = if given.is_empty() {
+                "no name was given".to_string()
+            } else {
+                format!("that is not the name of this board's cluster (it is called {name})")
+            };
             return Err(Error::new(Kind::Usage, message, "nothing was changed"));
         }
         Ok(given)

@@ -320,8 +320,7 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
     text += "Revocations that this node has missed are lost too. Afterwards, see `rusty-kv login list` and `rusty-kv \
              key list`, and repeat them: logins and access keys do not expire.\n";
     text + "Stop any other nodes before you start this one; they must then join as new ones. \
-            Keep their old data directories until `rusty-kv scrub` \
-            finds everything intact."
+            Keep their cards as they are until `rusty-kv scrub` finds everything intact."
 }
 
 /// Runs `rusty-kvd --recover-accept-loss` for the cluster called `name`, and passes its exit code on.
