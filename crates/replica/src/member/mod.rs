@@ -20,7 +20,7 @@
 mod io;
 mod snapshots;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
     Config, Index, LogId, Node, NodeId, Recovered, Seq, Status, Term,
@@ -50,7 +50,7 @@ pub struct Limits {
     /// How much of the applied log is kept for peers that have to catch up.
     pub keep: LogLimits,
     /// Minimum number of ticks between two `collect` entries; a tenth of it while new data is refused
-    /// for lack of disk space. [`Input::CollectSoon`] is an exception.
+    /// for lack of disk space. [`Input::CollectSoon`] and the first garbage of a new member are exceptions.
     pub collect_ticks: u64,
 }
 
@@ -109,6 +109,8 @@ pub struct Replica {
     collect_proposed: LogId,
     /// The tick from which the next `collect` entry may be proposed.
     collect_due: u64,
+    /// The members that are not new: they were members when this process started, or have reported garbage since.
+    established: BTreeSet<NodeId>,
     ticks: u64,
     suspect: Option<SuspectReason>,
     alarm: Option<String>,
@@ -167,8 +169,10 @@ impl Replica {
         let retention = LogRetention::new(limits.keep, image.mark.index, applied.index);
         let recovered =
             Recovered { hard: image.hard, terms, tail: image.tail, applied: applied.index, memberships };
+        let node = Node::new(config, recovered);
+        let established = node.membership().members().collect();
         Ok(Replica {
-            node: Node::new(config, recovered),
+            node,
             encode_buffer: Vec::new(),
             writes: BTreeMap::new(),
             changes: BTreeMap::new(),
@@ -192,6 +196,7 @@ impl Replica {
             collect: position.collect,
             collect_proposed: LogId::ZERO,
             collect_due: 0,
+            established,
             ticks: 0,
             suspect: None,
             alarm: None,
@@ -366,6 +371,7 @@ impl Replica {
         self.abandon_proposals_if_removed();
         if self.node.is_leader() && self.ticks.is_multiple_of(COMPARE_TICKS) {
             self.compare_states();
+            self.hasten_collect_for_new_members();
             self.propose_collect();
         }
     }
@@ -524,6 +530,20 @@ impl Replica {
                 ));
             }
             _ => {}
+        }
+    }
+
+    /// Makes a collection due when a new member first reports garbage. A board that returns with its old blobs
+    /// may need their space for the current ones, and values must not be evicted instead.
+    fn hasten_collect_for_new_members(&mut self) {
+        let membership = self.node.membership();
+        self.established.retain(|id| membership.contains(*id));
+
+        for peer in self.node.status().peers {
+            let has_garbage = peer.report.is_some_and(|report| report.garbage);
+            if has_garbage && membership.contains(peer.id) && self.established.insert(peer.id) {
+                self.collect_due = self.collect_due.min(self.ticks);
+            }
         }
     }
 

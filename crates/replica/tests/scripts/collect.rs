@@ -97,6 +97,22 @@ fn collect_soon_collects_once_when_there_is_garbage() {
 }
 
 #[test]
+fn first_garbage_of_a_new_member_is_collected_at_once() {
+    let mut stage = Stage::leader(&[1, 2], limits(10_000));
+    stage.give(Input::Garbage(true));
+    ticks(&mut stage, 50);
+    stage.give(Input::Change { ticket: 1, change: Change::AddLearner(NodeId(3), Intent::Promote) });
+    ticks(&mut stage, 200);
+    assert!(stage.replica.node().membership().is_voter(NodeId(3)));
+    assert_eq!(stage.collected.len(), 1);
+
+    let report = Report { boot: 1, disk_space: DiskSpace::Low, garbage: true, ..Report::default() };
+    stage.reports.insert(3, report);
+    ticks(&mut stage, 500);
+    assert_eq!(stage.collected.len(), 2, "the next one takes its time");
+}
+
+#[test]
 fn whoever_leads_next_does_not_collect_again_at_once() {
     let mut stage = Stage::new(&[1, 2, 3], limits(1_000));
     let collect = replica::Command { session: None, operation: Operation::<Vec<u8>>::Collect, origin: None };
