@@ -5,7 +5,7 @@
 //!
 //! A folder's *record* is a file in the user's state directory. It holds the cluster id of the login with which
 //! the folder was first synced, because that id survives a recovery. A record counts only while the user has a
-//! login to its cluster. A damaged record counts as missing.
+//! login to its cluster. If it is unreadable, a user with several logins must name the cluster.
 
 use std::{
     fs::File,
@@ -63,7 +63,12 @@ impl SyncedFolder<'_> {
             || socket::is_named() && settings.cluster.is_none();
 
         let record = Record::of(self.folder);
-        let recorded_id = record.as_ref().and_then(Record::load);
+        let recorded_id = match record.as_ref().map(|record| (record, record.load())) {
+            Some((record, Err(error))) if has_several_candidates && !is_singled_out => {
+                return Err(record.unreadable_error(&error));
+            }
+            loaded => loaded.and_then(|(_, id)| id.ok()?),
+        };
         // A login whose file is damaged is still there, and is reported if it is needed.
         let own_login = recorded_id.and_then(|id| {
             logins.matching(Some(&id.to_string())).map(|mut matching| matching.pop()).transpose()
@@ -208,13 +213,26 @@ impl Record {
         Record { dir, path, folder }
     }
 
-    /// Returns the recorded id, and marks the record as used, so that it is the last to be forgotten.
-    fn load(&self) -> Option<ClusterId> {
-        let file = File::open(&self.path).ok()?;
+    /// Returns the recorded id, if any, and marks the record as used, so that it is the last to be forgotten.
+    fn load(&self) -> io::Result<Option<ClusterId>> {
+        let file = match File::open(&self.path) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+                return Ok(None);
+            }
+            opened => opened?,
+        };
         let mut text = String::new();
-        (&file).take(RECORD_BYTES).read_to_string(&mut text).ok()?;
+        (&file).take(RECORD_BYTES).read_to_string(&mut text)?;
         let _may_be_read_only = file.set_modified(SystemTime::now());
-        ClusterId::from_hex(&text)
+        ClusterId::from_hex(&text).map(Some).ok_or_else(|| io::Error::other("it is damaged"))
+    }
+
+    fn unreadable_error(&self, cause: &io::Error) -> Error {
+        let message = format!(
+            "you have several logins, and the record of this folder's cluster cannot be read: {}: {cause}",
+            self.path.display()
+        );
+        Error::new(Kind::Usage, message, "nothing was changed; name the folder's cluster with --cluster once")
     }
 
     fn save(&self, id: ClusterId) -> io::Result<()> {
@@ -247,14 +265,15 @@ mod tests {
     const ID: ClusterId = ClusterId([7; 16]);
 
     #[test]
-    fn a_damaged_record_is_missing() {
+    fn a_damaged_record_is_not_a_missing_one() {
         let dir = tempfile::tempdir().unwrap();
         let record = Record::within(dir.path().into(), "/photos".into());
+        assert_eq!(record.load().unwrap(), None);
         record.save(ID).unwrap();
-        assert_eq!(record.load(), Some(ID));
+        assert_eq!(record.load().unwrap(), Some(ID));
 
         fs::write(&record.path, &ID.to_string()[1..]).unwrap();
-        assert_eq!(record.load(), None);
+        assert!(record.load().is_err());
     }
 
     #[test]
@@ -276,6 +295,6 @@ mod tests {
 
         record(0).load().unwrap();
         record(RECORDS_MAX).save(ID).unwrap();
-        assert_eq!([0, 1, 2].map(|number| record(number).load()), [Some(ID), None, Some(ID)]);
+        assert_eq!([0, 1, 2].map(|number| record(number).load().unwrap()), [Some(ID), None, Some(ID)]);
     }
 }
