@@ -62,7 +62,6 @@ impl Departure<'_> {
             confirmed_name,
             confirmed_target_id: target.cluster_id,
         };
-        let resumable = |error: Error| Error { next: RESUME_ADVICE.into(), ..error };
         with_timeout(settings, JOIN_TIMEOUT, node.leave_cluster(request)).await.map_err(resumable)?;
 
         console.message("this board has left its cluster; joining as a new node");
@@ -78,6 +77,10 @@ impl Departure<'_> {
             // The refusal says it all: the board is in an open cluster, in none, or in that of the token.
             Reason::NotAMember => return self.refusal.clone(),
             Reason::LastVoter => error.message.clone(),
+            Reason::ProtocolVersion => format!(
+                "to move this board, its node and the other cluster's leader must be upgraded: {}",
+                error.message
+            ),
             _ => format!(
                 "to move this board, a leader of the other cluster must accept the token: {}",
                 error.message
@@ -130,6 +133,17 @@ impl Departure<'_> {
         }
         Ok(given)
     }
+}
+
+/// Gives an error after the confirmation the advice how to finish the move.
+fn resumable(error: Error) -> Error {
+    let next = match error.reason {
+        Reason::NotAdmitted => {
+            "run it again with a token from `sudo rusty-kv token new`; the board's files are still there"
+        }
+        _ => RESUME_ADVICE,
+    };
+    Error { next: next.into(), ..error }
 }
 
 fn report(own: &ClusterSummary, target: &ClusterSummary) -> String {
