@@ -3,7 +3,7 @@
 //! A test is named by the beginning of its name. One that matches nothing is an error, so a renamed test cannot drop
 //! out of a stage or a list unnoticed.
 
-/// The tests that take over a minute, write over 1 GB, or need the control server with its planted faults.
+/// The tests that take minutes, or write over 1 GB.
 const HEAVY: &str = include_str!("../../../tests/e2e/heavy.txt");
 /// Further tests for which CI has no time.
 const SLOW: &str = include_str!("../../../tests/e2e/slow.txt");

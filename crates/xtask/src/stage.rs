@@ -69,7 +69,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "stories",
-        about: "half of the end-to-end tests, side by side, with a short round of power cuts; contained in the \
+        about: "half of the end-to-end tests, side by side, with short rounds of power cuts; contained in the \
                 stages that follow",
         packages: packages::STORIES,
         test_prefixes: &[],
@@ -85,8 +85,8 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "released",
-        about: "the same commands and requests with each released version and with this one, compared; a \
-                cluster that serves while it is upgraded; needs `cargo xtask build-released` first",
+        about: "commands and requests, compared with the recorded answers of each released version; a cluster \
+                that serves while it is upgraded, which needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
         test_prefixes: &[],
         steps: released,
@@ -265,7 +265,7 @@ fn simulation(_: Profile) -> Vec<Step> {
     ]
 }
 
-/// Number of power cuts in the short round. The test fails if they are too few to hit every kind of activity
+/// Number of power cuts in a short round. The test fails if they are too few to hit every kind of activity
 /// in a cluster.
 const SHORT_ROUND_CUTS: &str = "25";
 
@@ -279,7 +279,9 @@ fn light_tests(profile: Profile) -> Vec<Step> {
 
     let mut tests = e2e_tests(profile, Selection::Light);
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ONE", SHORT_ROUND_CUTS);
-    vec![build(profile), tests]
+    tests.command.env("RUSTY_KV_POWER_CUTS_OF_ALL", SHORT_ROUND_CUTS);
+    let [control, copy] = control_build(profile);
+    vec![control, copy, build(profile), tests]
 }
 
 fn robustness(profile: Profile) -> Vec<Step> {
