@@ -1,8 +1,8 @@
 //! `mirror`: keeps copying new files to another site. We decide what to send, and rclone sends it.
 //!
 //! The top layer is the commands: [`election`] runs a mirror, and `adopt`, `check` and `list` are
-//! subcommands. They use [`copy`], which decides what to send and what counts as proof. Below it, [`remote`]
-//! stores, looks up and reads files, and hides the two ways to drive rclone. [`machine`] is at the bottom.
+//! subcommands. They may use every layer. [`copy`] decides what to send and what counts as proof. Below it,
+//! [`remote`] stores, looks up and reads files, and hides the two ways to drive rclone. [`machine`] is at the bottom.
 //! No import runs upward, which `crates/xtask/tests/architecture.rs` checks.
 
 mod adopt;
