@@ -79,8 +79,8 @@ fn refuse_only_voter(node: &Node, member: &Member) -> Result<(), Error> {
 
     let message = format!(
         "this board is the only voter of its cluster, which would end with all its data. If the other boards are to \
-         join this one, run `sudo rusty-kv token new` here. To give this cluster up, save it with `rusty-kv backup \
-         DIR`; then {}",
+         join this one, run `sudo rusty-kv token new` here. To give this cluster up, save it with `sudo rusty-kv \
+         backup DIR` here; then {}",
         node.how_to_start_blank()
     );
     Err(rejected(Reason::LastVoter, message))

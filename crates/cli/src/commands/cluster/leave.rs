@@ -139,7 +139,7 @@ impl Departure<'_> {
 fn resumable(error: Error) -> Error {
     let next = match error.reason {
         Reason::NotAdmitted => {
-            "run it again with a token from `sudo rusty-kv token new`; the board's files are still there"
+            "run it again with a new token from a board of the other cluster; the board's files are still there"
         }
         _ => RESUME_ADVICE,
     };
