@@ -182,6 +182,8 @@ def check_programs(new: list[Path], words: list[str], intended: list[judge.Inten
     """Without names among the `words`, everything is checked. Mixed clusters need the released programs."""
     names = [word for word in words if word != RECORD]
     named = [script.SCRIPTS / f"{name}.txt" for name in names if name != MIXED]
+    if unknown := [path.stem for path in named if not path.exists()]:
+        sys.exit(f"{script.SCRIPTS} has no script {', '.join(unknown)}")
     scripts = named if names else sorted(script.SCRIPTS.glob("*.txt"))
     results: Results = {}
     # /tmp may be a tmpfs, where a node has an alert that the releases lack.
@@ -212,6 +214,8 @@ def why_no_releases(released: Path) -> str | None:
 
 
 def main() -> int:
+    if len(sys.argv) < 3:
+        sys.exit(__doc__)
     server, client, *words = sys.argv[1:]
     intended = judge.parse_intended((script.ROOT / "intended.txt").read_text())
     changelog = (CHECKOUT / "CHANGELOG.md").read_text()

@@ -28,7 +28,7 @@ Recording = dict[str, judge.Observed]
 
 
 class Outdated(Exception):
-    """The recording is missing, or was made with another script, observer or list of versions."""
+    """The recording is missing or damaged, or was made with another script, observer or list of versions."""
 
 
 def digest(files: list[Path]) -> str:
@@ -50,7 +50,11 @@ def load(path: Path, versions: list[str], folder: Path = FOLDER, observer: list[
     """Reads the recording of the script at `path`, which must be current and have all these versions."""
     if not file_of(path, folder).exists():
         raise Outdated(f"{path.name} has no recording")
-    stored = json.loads(lzma.decompress(file_of(path, folder).read_bytes()))
+    try:
+        stored = json.loads(lzma.decompress(file_of(path, folder).read_bytes()))
+    except lzma.LZMAError as error:
+        raise Outdated(f"the recording of {path.name} is damaged") from error
+
     if stored["hash"] != digest([path, *observer]):
         raise Outdated(f"{path.name} or the code that observes it has changed since its recording")
     if missing := [version for version in versions if version not in stored["versions"]]:

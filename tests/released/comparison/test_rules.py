@@ -76,6 +76,9 @@ class Rules(unittest.TestCase):
                 changed.write_text("after")
                 self.assertRaises(recordings.Outdated, recordings.load, path, ["1"], folder, [observer])
 
+            recordings.file_of(path, folder).write_bytes(b"")
+            self.assertRaises(recordings.Outdated, recordings.load, path, ["1"], folder, [observer])
+
     def test_the_hash_covers_every_module_of_the_observer(self) -> None:
         modules = {file.stem: file for file in recordings.OBSERVER if file.suffix == ".py"}
         local = {file.stem for file in (script.ROOT / "comparison").glob("*.py")}
