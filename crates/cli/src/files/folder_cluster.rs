@@ -8,6 +8,7 @@
 //! login to its cluster. If it is unreadable, a user with several logins must name the cluster.
 
 use std::{
+    fmt::Display,
     fs::File,
     io::{self, Read as _},
     os::unix::ffi::OsStrExt as _,
@@ -63,11 +64,9 @@ impl SyncedFolder<'_> {
             || socket::is_named() && settings.cluster.is_none();
 
         let record = Record::of(self.folder);
-        let recorded_id = match record.as_ref().map(|record| (record, record.load())) {
-            Some((record, Err(error))) if has_several_candidates && !is_singled_out => {
-                return Err(record.unreadable_error(&error));
-            }
-            loaded => loaded.and_then(|(_, id)| id.ok()?),
+        let recorded_id = match record.as_ref().map_or(Ok(None), Record::load) {
+            Err(_) if is_singled_out || !has_several_candidates => None,
+            loaded => loaded?,
         };
         // A login whose file is damaged is still there, and is reported if it is needed.
         let own_login = recorded_id.and_then(|id| {
@@ -214,20 +213,20 @@ impl Record {
     }
 
     /// Returns the recorded id, if any, and marks the record as used, so that it is the last to be forgotten.
-    fn load(&self) -> io::Result<Option<ClusterId>> {
+    fn load(&self) -> Result<Option<ClusterId>, Error> {
         let file = match File::open(&self.path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 return Ok(None);
             }
-            opened => opened?,
+            opened => opened.map_err(|error| self.unreadable_error(error))?,
         };
         let mut text = String::new();
-        (&file).take(RECORD_BYTES).read_to_string(&mut text)?;
+        (&file).take(RECORD_BYTES).read_to_string(&mut text).map_err(|error| self.unreadable_error(error))?;
         let _may_be_read_only = file.set_modified(SystemTime::now());
-        ClusterId::from_hex(&text).map(Some).ok_or_else(|| io::Error::other("it is damaged"))
+        ClusterId::from_hex(&text).map(Some).ok_or_else(|| self.unreadable_error("it is damaged"))
     }
 
-    fn unreadable_error(&self, cause: &io::Error) -> Error {
+    fn unreadable_error(&self, cause: impl Display) -> Error {
         let message = format!(
             "you have several logins, and the record of this folder's cluster cannot be read: {}: {cause}",
             self.path.display()

@@ -62,6 +62,16 @@ async fn sync_stays_with_its_cluster() {
     sync("mine", &["--timeout", "2s"], 3);
     fs::remove_file(defaults).unwrap();
 
+    // A damaged record is not a missing one, although the cluster in reach now has the folder's file.
+    let records = fs::read_dir(laptop.join(".local/state/rusty-kv/sync-clusters")).unwrap();
+    let paths = records.map(|record| record.unwrap().path());
+    let records: Vec<_> = paths.map(|path| (fs::read(&path).unwrap(), path)).collect();
+    records.iter().for_each(|(_, path)| fs::write(path, "damaged").unwrap());
+    let before = parents.cli(&["list", "--long"], 0);
+    assert!(sync("mine", &["--delete"], 2).contains("cannot be read"));
+    assert_eq!(parents.cli(&["list", "--long"], 0), before);
+    records.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+
     let logout = refusal.rsplit_once("rusty-kv ").unwrap().1.split_whitespace();
     run(&logout.chain(["--timeout", "1s"]).collect::<Vec<_>>(), 0);
     sync("mine", &["--delete"], 0);
