@@ -6,6 +6,7 @@
 
 #![expect(dead_code, deprecated, reason = "compiling the programs is the test")]
 
+mod v0_10_0;
 mod v0_1_0;
 mod v0_2_0;
 mod v0_3_0;
