@@ -307,6 +307,11 @@ fn versions(survey: &Survey) -> ClusterFinding {
         return ClusterFinding::ok(CHECK, format!("{OWN_VERSION} everywhere"));
     }
 
+    // The oldest first. As text, 0.10.0 would come before 0.9.0.
+    let mut by_version = Vec::from_iter(by_version);
+    by_version.sort_by_cached_key(|(version, _)| {
+        version.split('.').map_while(|number| number.parse().ok()).collect::<Vec<u64>>()
+    });
     let all: Vec<String> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
     let advice = "They work together, but new features need every board upgraded. Upgrade one at a time.";
@@ -508,10 +513,10 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_differ_are_listed() {
-        let versions = finding_of("versions", |facts| survey(facts).answers[0].1.version = "0.0.9".into());
+    fn versions_that_differ_are_listed_oldest_first() {
+        let versions = finding_of("versions", |facts| survey(facts).answers[0].1.version = "0.9.0".into());
         assert!(
-            versions.state == CheckState::Attention && versions.detail.starts_with("0.0.9 on pi1; "),
+            versions.state == CheckState::Attention && versions.detail.starts_with("0.9.0 on pi1; "),
             "{versions:?}"
         );
     }
