@@ -23,9 +23,7 @@ fn cable_is_preferred_to_wifi_unless_it_is_pulled() {
         board.add_wifi(wifi).unwrap();
         has_order(&cluster, [board.address, wifi.address]).await;
 
-        // After a restart, both addresses have failed, and the slower one answers last.
-        cluster.nodes[RECEIVER].kill();
-        cluster.nodes[RECEIVER].start();
+        restart_receiver(&mut cluster).await;
         has_order(&cluster, [board.address, wifi.address]).await;
         wifi.conditions().arrived_bytes = 0;
         replicate(&cluster, 1).await;
@@ -65,6 +63,17 @@ async fn closed_cluster(test: &str, lan: &Lan) -> Cluster {
     let mut cluster = Cluster::on_lan(test, &lan.boards[..3]);
     cluster.close(3).await;
     cluster
+}
+
+/// Restarts the receiver, and waits until the sender has connected to it again. Both addresses fail meanwhile, and
+/// either may answer first, so an earlier order says nothing.
+async fn restart_receiver(cluster: &mut Cluster) {
+    let streams = |cluster: &Cluster| cluster.nodes[SENDER].count_logged("stream to a peer is up");
+    cluster.nodes[RECEIVER].kill();
+    let before = streams(cluster);
+    cluster.nodes[RECEIVER].start();
+    eventually(LIMIT_S, "the sender is connected again", async || streams(cluster), |now| *now > before)
+        .await;
 }
 
 /// Waits until the sender lists these IPv4 addresses of the receiver, in this order.
