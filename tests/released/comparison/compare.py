@@ -46,6 +46,7 @@ RELEASES = [
     Release("0.6.0", "10284eb", 780),
     Release("0.7.0", "d6fef7d", 780),
     Release("0.8.0", "d82cdc7", 780),
+    Release("0.9.0", "800cd4c", 780),
 ]
 NEW = "Unreleased"
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"

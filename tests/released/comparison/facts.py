@@ -23,8 +23,8 @@ VOLATILE_TEXT = [
 ]
 # Fields and columns of which only the type counts.
 VOLATILE_FIELD = re.compile(
-    r"(.*[_ ])?(id|revision|index|ms|us|version)|(free|available|spare|log|database)_bytes|(left|uptime|unchanged|silent)_s"
-    r"|secret|token|pass|certificate|authorities|shown|state_hash|lag|term|feature_level|entries_sent|leader_changes"
+    r"(.*[_ ])?(id|revision|index|term|ms|us|version)|(free|available|spare|log|database)_bytes|(left|uptime|unchanged|silent)_s"
+    r"|secret|token|pass|certificate|authorities|shown|state_hash|lag|feature_level|entries_sent|leader_changes"
     r"|freed_entries|upload_url|UploadId|fence|free|contact|whole|hash@index|last use|created|used|available",
     re.IGNORECASE,
 )

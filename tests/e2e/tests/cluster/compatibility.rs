@@ -83,6 +83,12 @@ fn opens_data_of_0_8_0() {
 
 #[test]
 #[ignore = "end-to-end"]
+fn opens_data_of_0_9_0() {
+    check_release(Release { version: (0, 9), commit: "800cd4c" });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn released_login_can_be_revoked() {
     with_fixed_ports(PORTS, || {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(revoke_login())
