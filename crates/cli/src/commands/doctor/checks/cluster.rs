@@ -315,13 +315,11 @@ fn versions(survey: &Survey) -> ClusterFinding {
     let all: Vec<String> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
     let advice = "They work together, but new features need every board upgraded. Upgrade one at a time.";
-    Finding::attention(
-        CHECK,
-        all.join("; "),
-        advice,
-        "on the boards with the older version: sudo apt update && sudo apt install rusty-kv",
-    )
-    .because(AlertMapping::Advice(Advice::MixedVersions))
+    // An upgrade leaves the old node running while the cluster cannot do without it.
+    let next = "upgrade where the version is older (docs/upgrading.md); on a board that has the new packages \
+                already: sudo rusty-kv can-stop && sudo systemctl restart rusty-kv";
+    Finding::attention(CHECK, all.join("; "), advice, next)
+        .because(AlertMapping::Advice(Advice::MixedVersions))
 }
 
 /// Checks the node certificate that expires first. Returns `None` in an open cluster, which has none.
@@ -519,6 +517,12 @@ mod tests {
             versions.state == CheckState::Attention && versions.detail.starts_with("0.9.0 on pi1; "),
             "{versions:?}"
         );
+    }
+
+    #[test]
+    fn a_node_older_than_its_package_is_told_to_restart() {
+        let versions = finding_of("versions", |facts| survey(facts).answers[0].1.version = "0.9.0".into());
+        assert!(versions.next.ends_with("can-stop && sudo systemctl restart rusty-kv"), "{versions:?}");
     }
 
     #[test]
