@@ -101,6 +101,8 @@ pub struct Disk {
     pub overshoot_bytes: AtomicU64,
     /// By how much the sizes of those buckets and of the trashes exceed what deleting them would free.
     pub shared_bytes: AtomicI64,
+    /// The size of the reserve if it was not held at the time of the current reading, and otherwise 0.
+    pub released_reserve_bytes: AtomicU64,
     pub headroom: Headroom,
     pub allowance: Arc<Allowance>,
     pub announcements: Announcements,
@@ -129,6 +131,7 @@ impl Disk {
             protected_bytes: AtomicU64::new(0),
             overshoot_bytes: AtomicU64::new(0),
             shared_bytes: AtomicI64::new(0),
+            released_reserve_bytes: AtomicU64::new(0),
             headroom: Headroom::default(),
             allowance: Arc::default(),
             announcements: Announcements::default(),

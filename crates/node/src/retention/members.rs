@@ -63,6 +63,7 @@ pub fn space_report(node: &Node) -> Report {
         cache_bytes,
         node_id: node.id.0,
         is_at_floor: space.state == SpaceState::Floor,
+        released_reserve_bytes: node.disk.released_reserve_bytes.load(Ordering::Relaxed),
         ..Report::default()
     };
     with_limits(report, &node.disk)

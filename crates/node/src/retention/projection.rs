@@ -133,6 +133,7 @@ pub fn reported_disk(report: &TellRoomResponse) -> MemberDisk {
         total_bytes: report.disk_bytes,
         reclaimed_index: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
+        released_reserve_bytes: report.released_reserve_bytes,
         ..MemberDisk::default()
     }
 }

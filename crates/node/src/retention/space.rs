@@ -82,6 +82,8 @@ pub struct MemberDisk {
     pub reclaimed_index: Index,
     /// The bytes that the member's next collection and compaction will free.
     pub uncollected_bytes: u64,
+    /// The free space that the member will take back for its reserve.
+    pub released_reserve_bytes: u64,
     pub role: DiskRole,
     /// Whether the disk belongs to a voter that applies no deletions until it has fetched a snapshot.
     pub awaits_snapshot: bool,
@@ -347,10 +349,11 @@ impl EvictionPlanner {
         if !has_quorum || counted.is_empty() {
             // Evicting would not help, so only report the space that is left.
             let voters = disks.iter().filter(|disk| disk.role == DiskRole::Voter);
-            let spare_bytes = voters.map(|disk| self.projected_spare(disk, load)).min().unwrap_or(0);
+            let spare_bytes = voters.clone().map(|disk| self.projected_spare(disk, load)).min();
+            let lasting_bytes = voters.map(|disk| self.lasting_spare(disk, load)).min();
             return EvictionTarget {
-                headroom_bytes: spare_bytes,
-                allowance_bytes: load.allowance_bytes(spare_bytes),
+                headroom_bytes: spare_bytes.unwrap_or(0),
+                allowance_bytes: load.allowance_bytes(lasting_bytes.unwrap_or(0)),
                 ..EvictionTarget::default()
             };
         }
@@ -379,6 +382,9 @@ impl EvictionPlanner {
         let is_collection_awaited = self.take_collection_for_missed(&counted, now);
         let collect = is_collection_awaited || (has_garbage && (spare < threshold || is_worth_collecting));
 
+        let lasting_spare = counted.iter().map(|disk| self.lasting_spare(disk, load));
+        let spare_for_others = lasting_spare.fold(self.spare_for_others(disks, &fits, load), i64::min);
+
         EvictionTarget {
             bytes,
             projected_spare_bytes: projected_spare,
@@ -387,8 +393,7 @@ impl EvictionPlanner {
             urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR)
                 .saturating_sub_signed(projected_spare),
             headroom_bytes: projected_spare.saturating_sub(threshold),
-            allowance_bytes: load
-                .allowance_bytes(projected_spare.min(self.spare_for_others(disks, &fits, load))),
+            allowance_bytes: load.allowance_bytes(spare_for_others),
         }
     }
 
@@ -440,6 +445,12 @@ impl EvictionPlanner {
             Some(bytes) => disk.spare_after_reclaiming(bytes, load),
             None => self.spare_after_pending(disk, load),
         }
+    }
+
+    /// Like [`Self::projected_spare`], but with the disk's reserve restored. If other buckets took the space of
+    /// a released reserve, restoring it would use up the working space.
+    fn lasting_spare(&self, disk: &MemberDisk, load: Load) -> i64 {
+        self.projected_spare(disk, load).saturating_sub_unsigned(disk.released_reserve_bytes)
     }
 
     /// Like [`Self::projected_spare`], but without the deletions that only this disk has missed.

@@ -233,7 +233,9 @@ impl RetentionTask {
 
     /// Estimates the allowance from this disk alone. This is the fallback while the leader reports none.
     fn estimate_allowance(&self, host: &impl Host) {
-        let bytes = self.current_load(host).allowance_bytes(host.own_report().spare_bytes);
+        let report = host.own_report();
+        let spare_bytes = report.spare_bytes.saturating_sub_unsigned(report.released_reserve_bytes);
+        let bytes = self.current_load(host).allowance_bytes(spare_bytes);
         host.disk().allowance.measured(bytes, host.now().into_std());
     }
 

@@ -45,15 +45,17 @@ pub async fn watch_disk(
             if task_node.thumbnails().trim(&report) {
                 report = monitor.read()?;
             }
+            let released_bytes = if reserve.is_held() { 0 } else { reserve.bytes() };
             adjust_reserve(reserve, &report);
 
             let awaits_compaction = state.has_reclaimable_space(&task_node.disk.space_for_compaction(report));
             let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
-            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
+            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen, released_bytes))
         });
 
         match reading.await {
-            Ok(Ok((report, reclaimed, uncollected_bytes, frozen))) => {
+            Ok(Ok((report, reclaimed, uncollected_bytes, frozen, released_bytes))) => {
+                node.disk.released_reserve_bytes.store(released_bytes, Ordering::Relaxed);
                 node.disk.set_frozen(frozen);
                 node.disk.record_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
                 node.disk.set_uncollected_bytes(uncollected_bytes);

@@ -243,6 +243,20 @@ fn other_buckets_leave_the_working_space_on_the_smallest_disk() {
 }
 
 #[test]
+fn a_released_reserve_does_not_raise_the_allowance() {
+    let load = Load { quorum: 2, ..idle(1_000 * MB) };
+    let allowance = |spare_mb, third| {
+        first_target(&[disk(spare_mb, 2_000), disk(spare_mb, 2_000), third], load).allowance_bytes
+    };
+
+    // At -900, no eviction can make space for a quorum.
+    for spare_mb in [300, -400, -900] {
+        let released = MemberDisk { released_reserve_bytes: 48 * MB, ..disk(spare_mb - 10 + 48, 2_000) };
+        assert_eq!(allowance(spare_mb, released), allowance(spare_mb, disk(spare_mb - 10, 2_000)));
+    }
+}
+
+#[test]
 fn at_the_limit_evictions_come_in_portions_while_there_is_space() {
     let evicted = |spare_mb, accepted| {
         let load = Load { held: files(500 * MB + accepted), ..idle(1_000 * MB) };
