@@ -6,6 +6,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `health` | declares the conditions behind alerts, and their thresholds |
+//! | `floor` | the lowest feature level with which this version works |
 //! | `board` | checks a board's clock and power supply |
 //! | `media` | classifies files as pictures or videos |
 //! | `jpeg` | detects truncated JPEGs |
@@ -17,6 +18,7 @@
 
 pub mod board;
 pub mod cli_values;
+pub mod floor;
 pub mod health;
 pub mod jpeg;
 pub mod media;
