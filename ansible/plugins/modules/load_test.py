@@ -87,7 +87,7 @@ DOWN_S = 6
 WAIT_S = 120
 # Ends the writer if this module is killed.
 WRITER_MAX = "8m"
-EXIT_ABSENT, EXIT_USAGE, EXIT_LOST = 1, 2, 6
+EXIT_ABSENT, EXIT_LOST = 1, 6
 
 
 @dataclass
@@ -125,21 +125,13 @@ def status() -> dict:
 
 
 def becomes_healthy(timeout_s: int) -> bool:
-    """Repeats `rusty-kv wait`, which before 0.9.0 does not wait for the socket of a node that is starting."""
-    deadline = time.monotonic() + timeout_s
-    while cli("--timeout", "5s", "wait", "--healthy").returncode != 0:
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(1)
-    return True
+    return cli("--timeout", f"{timeout_s}s", "wait", "--healthy").returncode == 0
 
 
 def benchmark() -> Result:
     done = cli("benchmark")
     if done.returncode == 0:
         return Result("passed", "all requests succeeded", measurements=objects(done.stdout))
-    if done.returncode == EXIT_USAGE:
-        return Result("skipped", "it needs rusty-kv 0.3.0 or newer", done.stderr)
     if "REASON_NO_ROOM" in done.stderr and "nothing was written" in done.stderr:
         return Result("skipped", "a board has too little free space", done.stderr)
     result = failed("benchmark", done)

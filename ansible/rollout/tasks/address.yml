@@ -1,16 +1,6 @@
 ---
 # The cluster stores the address, and not the boards' files, so that `rusty-kv cluster set` can change it later.
 # Sets rollout_address, which is empty if the owner has turned the address off.
-- name: Wait for the feature level that stores the settings
-  ansible.builtin.command:
-    argv: [rusty-kv, --output, json, status]
-  register: rollout_level
-  until: (rollout_level.stdout | default('{}', true) | from_json).feature_level | default(0) >= 9
-  retries: 30
-  delay: 2
-  run_once: true
-  changed_when: false
-
 - name: Read the cluster's settings
   ansible.builtin.command:
     argv: [rusty-kv, --output, json, cluster, set]

@@ -1,5 +1,5 @@
 ---
-# Older packages lack the unit, and it does not start without NetworkManager.
+# The unit does not start without NetworkManager, and check mode has not installed the package that has it.
 - name: Find NetworkManager and the unit that keeps it trying
   ansible.builtin.find:
     paths: [/usr/bin, /usr/lib/systemd/system]
