@@ -39,6 +39,13 @@
     - name: Check the packages
       ansible.builtin.import_tasks: rollout/tasks/packages.yml
 
+    - name: Check the feature level
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: floor
+      vars:
+        node_next_version: "{{ rollout_version }}"
+
     - name: Announce a different address
       ansible.builtin.import_tasks: rollout/tasks/announce.yml
 

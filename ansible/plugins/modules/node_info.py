@@ -72,6 +72,10 @@ running:
   description: Whether the service is active.
   returned: always
   type: bool
+program_replaced:
+  description: Whether the service still runs a program that a package has replaced since.
+  returned: always
+  type: bool
 changes:
   description: Short descriptions of the changes needed to reach the desired state; empty if there are none.
   returned: always
@@ -105,6 +109,14 @@ applied_index:
   description: How far the node has applied the log.
   returned: always
   type: int
+alone:
+  description: Whether the node reports that it is the only member of its cluster.
+  returned: always
+  type: bool
+below_floor:
+  description: Whether the cluster's feature level is below the lowest that this version works with; null if the node cannot tell.
+  returned: always
+  type: bool
 """
 
 import glob
@@ -123,6 +135,8 @@ SOCKET = "/run/rusty-kv/control.sock"
 CONFIG = "/etc/rusty-kv"
 DATA = "/var/lib/rusty-kv"
 PROTOCOL = "rusty-kv-protocol-"
+# The lowest feature level that nodes of this version work with, as in crates/rules/src/floor.rs.
+FLOOR = 11
 
 
 def installed_package(module):
@@ -173,10 +187,14 @@ def started_at(pid):
     return time.time() - age
 
 
+def is_replaced(pid):
+    return os.readlink(f"/proc/{pid}/exe").endswith(" (deleted)")
+
+
 def outdated(pid):
     """The reasons why the process needs a restart."""
     reasons = []
-    if os.readlink(f"/proc/{pid}/exe").endswith(" (deleted)"):
+    if is_replaced(pid):
         reasons.append("restart: another version is installed than the one that runs")
     started = started_at(pid)
     paths = [CONFIG, CONFIG + "/conf.d", *glob.glob(CONFIG + "/*.toml"), *glob.glob(CONFIG + "/conf.d/*.toml")]
@@ -203,7 +221,20 @@ def asked(module):
         "cluster_name": status["cluster_name"],
         "leads": itself.get("role") == "leader",
         "applied_index": itself.get("applied_index", 0),
+        "alone": len(status["members"]) == 1,
+        "below_floor": is_below_floor(status),
     }
+
+
+def is_below_floor(status):
+    """Whether the cluster's feature level is below the floor; None if the status does not show that."""
+    # Version 0.1.0 prints no levels, and has level 0.
+    if status.get("feature_level", 0) >= FLOOR:
+        return False
+    if any(member["reachable"] and member.get("feature_level", 0) < FLOOR for member in status["members"]):
+        return True
+    # Without a leader, nodes that have just started may not have applied the entry that raised the level.
+    return True if "leader_id" in status else None
 
 
 def which(status, addresses, hostname):
@@ -280,7 +311,15 @@ def main():
         said = left_behind()
     # An unresponsive node may be a member with a broken program, so it counts as blank only if it has no data.
     blank = not said["cluster_id"] if said else not held()
-    nothing = {"node_id": "", "cluster_id": "", "cluster_name": "", "leads": False, "applied_index": 0}
+    nothing = {
+        "node_id": "",
+        "cluster_id": "",
+        "cluster_name": "",
+        "leads": False,
+        "applied_index": 0,
+        "alone": False,
+        "below_floor": None,
+    }
     module.exit_json(
         changed=False,
         installed=installed,
@@ -289,6 +328,7 @@ def main():
         half_done=half_done(),
         hostname=socket.gethostname(),
         running=pid != 0,
+        program_replaced=pid != 0 and is_replaced(pid),
         changes=changes(module, installed, wanted, pid),
         blank=blank,
         forgot=bool(glob.glob(DATA + "/aside.*")),

@@ -60,6 +60,9 @@
     node_protocols: "{{ node_members | difference([inventory_hostname]) | map('extract', hostvars, ['node_seen', 'protocols', 'installed'])
       | union([node_seen.protocols.wanted]) | select | unique | sort }}"
 
+- name: Check the feature level
+  ansible.builtin.import_tasks: floor.yml
+
 - name: Make sure that there is a package
   ansible.builtin.assert:
     that: node_seen.wanted | length > 0

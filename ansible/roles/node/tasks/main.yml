@@ -13,6 +13,10 @@
       ansible.builtin.debug:
         msg: "{{ node_seen.changes }}"
 
+    # If all members were stopped during the inspection, their level is known only now.
+    - name: Check the feature level
+      ansible.builtin.import_tasks: floor.yml
+
     - name: Make sure that the cluster can spare the board
       ansible.builtin.include_tasks: spare.yml
       # Stopping a node that is already down costs nothing.

@@ -2,6 +2,9 @@
 node_config_file: /etc/rusty-kv/conf.d/50-ansible.toml
 node_config_text: "{{ lookup('ansible.builtin.template', 'ansible.toml.j2') }}"
 
+# The version that this board is to run. The rollout overrides it, because apt does not know its packages yet.
+node_next_version: "{{ node_seen.wanted }}"
+
 # The package would restart the node itself. We restart it once, after the configuration is written too.
 node_quietly:
   RUSTY_KV_RESTART: "no"
