@@ -1,4 +1,5 @@
-//! The data of each released version opens completely, whether the cluster was stopped, killed or closed.
+//! The data of each released version opens completely, whether the cluster was stopped, killed or closed. It
+//! reaches the floor of feature levels, also while a board is off, and after `cluster recover`.
 //!
 //! `tests/released/README.md` describes the archives. Their keys and logins are test keys that protect nothing,
 //! and their photograph is that of `tests/photo`.
@@ -13,6 +14,7 @@ use e2e::{
     Node, Scratch, client, client_command, client_ok, eventually, expect_exit, required, with_fixed_ports,
 };
 use ring::digest::{SHA256, digest};
+use rules::floor;
 use serde_json::Value;
 
 use super::logins::{Background, objects};
@@ -89,18 +91,26 @@ fn opens_data_of_0_9_0() {
 
 #[test]
 #[ignore = "end-to-end"]
+fn opens_data_of_0_10_0() {
+    check_release(Release { version: (0, 10), commit: "8ca9bcc" });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn released_login_can_be_revoked() {
-    with_fixed_ports(PORTS, || {
-        tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(revoke_login())
-    });
+    with_fixed_ports(PORTS, || block_on(revoke_login()));
 }
 
 fn check_release(release: Release) {
     required("curl");
     let scratch = unpacked(release);
     with_fixed_ports(PORTS, || {
-        OpenCluster::start(&scratch, "open", 42_051).check(release);
-        OpenCluster::start(&scratch, "killed", 42_071).check(release);
+        check_recovery(release);
+        for (set, first_port) in [("open", 42_051), ("killed", 42_071)] {
+            let mut cluster = OpenCluster::stopped(&scratch, set, first_port);
+            cluster.start_with_one_board_late();
+            cluster.check(release);
+        }
         if release.version >= (0, 2) {
             check_backup(&scratch);
         }
@@ -109,7 +119,7 @@ fn check_release(release: Release) {
     });
 }
 
-/// A running open cluster of three nodes, started on the data in a release's archive.
+/// An open cluster of three nodes, on the data in a release's archive.
 struct OpenCluster<'a> {
     home: &'a Path,
     /// The name of its folder in the archive, and of the files that describe it.
@@ -118,13 +128,32 @@ struct OpenCluster<'a> {
 }
 
 impl<'a> OpenCluster<'a> {
-    fn start(scratch: &'a Scratch, set: &'a str, first_port: u16) -> OpenCluster<'a> {
+    fn stopped(scratch: &'a Scratch, set: &'a str, first_port: u16) -> OpenCluster<'a> {
         let mut nodes = stopped_nodes(scratch, set, &["n1", "n2", "n3"], first_port, &[]);
         for node in &mut nodes {
             node.http = Some(node.port + 3);
-            node.start();
         }
         OpenCluster { home: scratch.path(), set, nodes }
+    }
+
+    /// Starts two nodes, which must reach the floor and take a write. Then starts the third, which must catch
+    /// up. Leaves the keys as they were.
+    fn start_with_one_board_late(&mut self) {
+        let [first, second, late] = &mut self.nodes[..] else { unreachable!("there are three nodes") };
+        first.start();
+        second.start();
+        cli(self.home, first, &["set", "while-off", "written"]);
+        assert_floor_reached(self.home, first);
+        let written_up_to = applied_indexes(self.home, first).into_iter().max().unwrap();
+
+        late.start();
+        cli(self.home, late, &["wait", "--healthy"]);
+        let applied = async || applied_indexes(self.home, late);
+        block_on(eventually(30, "the late board has caught up", applied, |indexes| {
+            indexes.iter().all(|index| *index >= written_up_to)
+        }));
+        assert_eq!(cli(self.home, late, &["get", "while-off"]).trim_ascii(), b"written", "{}", self.set);
+        cli(self.home, late, &["delete", "while-off"]);
     }
 
     fn check(&self, release: Release) {
@@ -250,6 +279,43 @@ impl<'a> OpenCluster<'a> {
     fn recorded(&self, extension: &str) -> String {
         fs::read_to_string(self.home.join(self.set).with_extension(extension)).unwrap()
     }
+}
+
+/// Recovers a cluster from one board of `open`, on a copy of the data that no new node has opened.
+fn check_recovery(release: Release) {
+    let scratch = unpacked(release);
+    let mut cluster = OpenCluster::stopped(&scratch, "open", 42_051);
+    cluster.nodes.truncate(1);
+
+    let survivor = &mut cluster.nodes[0];
+    let recover = ["cluster", "recover", "--accept-loss", "--yes", "rusty-kv"];
+    let mut command = client_command(cluster.home, &["--addr", &survivor.address(), "--timeout", "1s"]);
+    expect_exit(&command.args(recover).arg("--data-dir").arg(survivor.data_dir()).output().unwrap(), 0);
+    survivor.start();
+
+    cluster.check_keys();
+    if release.version >= (0, 2) {
+        cluster.check_objects();
+    }
+    cluster.cli(&["set", "recovered", "written"]);
+    assert_floor_reached(cluster.home, &cluster.nodes[0]);
+}
+
+/// Waits for the level, because a status may show it a moment after it has become active.
+fn assert_floor_reached(home: &Path, node: &Node) {
+    let level = async || status(home, node)["feature_level"].as_u64().unwrap();
+    block_on(eventually(30, "the floor is reached", level, |level| *level >= u64::from(floor::LEVEL)));
+}
+
+/// Returns how far each member has applied the log; 0 for a member that does not answer.
+fn applied_indexes(home: &Path, node: &Node) -> Vec<u64> {
+    let status = status(home, node);
+    let members = status["members"].as_array().unwrap();
+    members.iter().map(|member| member["applied_index"].as_u64().unwrap_or(0)).collect()
+}
+
+fn status(home: &Path, node: &Node) -> Value {
+    serde_json::from_slice(&cli(home, node, &["status", "-o", "json"])).unwrap()
 }
 
 /// Restores the backup of the cluster `open` into a new one, where the keys get other revisions.
@@ -381,6 +447,10 @@ fn stopped_nodes(scratch: &Scratch, set: &str, names: &[&str], first_port: u16, 
 #[track_caller]
 fn cli(home: &Path, node: &Node, args: &[&str]) -> Vec<u8> {
     client_ok(home, &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
+}
+
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
 /// Extracts these fields from each line of JSON.
