@@ -81,7 +81,7 @@ jobs:
     with:
       artifact: release
       # The stage `ansible` tests the upgrade from the previous release, and fails without its programs.
-      build-previous: ${{ matrix.stage == 'ansible' }}
+      build-released: ${{ matrix.stage == 'ansible' }}
       # The other parts run weekly: on a slow runner, their time limits could stop a good release.
       emulated-parts: cluster
       xtask: test ${{ matrix.stage }} --from target/candidate --no-skips --deadline 5h

@@ -19,7 +19,7 @@ jobs:
     uses: ./.github/workflows/xtask.yml
     with:
       # The stage `ansible` tests the upgrade from the previous release, and fails without its programs.
-      build-previous: ${{ matrix.stage == 'ansible' }}
+      build-released: ${{ matrix.stage == 'ansible' }}
       xtask: test ${{ matrix.stage }} --no-skips --deadline 5h
 
   robustness:

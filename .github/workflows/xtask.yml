@@ -14,11 +14,7 @@ on:
         type: string
         default: ""
       build-released:
-        description: Build the programs of the released versions first
-        type: boolean
-        default: false
-      build-previous:
-        description: Build only the programs of the previous release first
+        description: Build the programs of the latest release first
         type: boolean
         default: false
       newest-rust:
@@ -67,7 +63,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The stage `install` lets cargo clone this checkout, and released versions are built from its history.
+          # The stage `install` lets cargo clone this checkout, and the latest release is built from its history.
           fetch-depth: 0
       - if: inputs.newest-rust
         run: rustup toolchain install stable --profile minimal --no-self-update && rustup default stable
@@ -98,8 +94,6 @@ jobs:
           path: target/candidate
       - if: inputs.build-released
         run: cargo xtask build-released
-      - if: inputs.build-previous
-        run: cargo xtask build-released previous
       - name: Run xtask
         shell: bash
         env:

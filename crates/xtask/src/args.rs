@@ -29,12 +29,8 @@ pub enum Command {
     Bench(BenchArgs),
     /// Simulate one seed after another; shrink and print those that fail
     Soak(SoakArgs),
-    /// Build the programs of released versions from their commits, for the stage `released`
-    BuildReleased {
-        /// Such as 0.1.0, or `previous` [default: all]
-        #[arg(value_name = "VERSION")]
-        versions: Vec<String>,
-    },
+    /// Build the programs of the latest release from its commit, for the stages `released` and `ansible`
+    BuildReleased,
     /// Check the dependencies for known vulnerabilities, licences and sources
     Deny,
     /// Push the container images of a release to a registry, as one image for both architectures

@@ -13,7 +13,7 @@ use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
 /// The commit of the previous release.
-pub const PREVIOUS: &str = "800cd4c";
+pub const PREVIOUS: &str = "8ca9bcc";
 /// The environment variable that names a directory with the previous release's packages.
 const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
 
@@ -53,7 +53,7 @@ pub fn with_previous(mut tests: Step) -> Vec<Step> {
 /// Returns the steps that make packages of the previous release's `programs`, and run `tests` with them.
 pub fn with_packages_of(programs: PathBuf, mut tests: Step) -> Vec<Step> {
     if !programs.is_dir() || Arch::host() != Arch::Amd64 {
-        let reason = "the upgrade needs the previous release: run `cargo xtask build-released previous` on amd64, \
+        let reason = "the upgrade needs the previous release: run `cargo xtask build-released` on amd64, \
                       or set RUSTY_KV_TEST_PREVIOUS to a directory with its packages";
         return vec![Step { kind: StepKind::Missing(reason), ..tests }];
     }

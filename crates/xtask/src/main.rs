@@ -73,7 +73,7 @@ fn main() -> ExitCode {
         Command::Demo { keep } => demo::run(keep),
         Command::Bench(args) => bench::run(&args),
         Command::Soak(args) => soak::run(&args),
-        Command::BuildReleased { versions } => released::build(&versions),
+        Command::BuildReleased => released::build(),
         Command::Deny => deny::run(),
         Command::PushImages(args) => push_images::run(&args),
         Command::Cross => release_build::cross_build(),

@@ -202,7 +202,7 @@ pub const LINT: &[Package] = &[
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV, E2FSPROGS, IPROUTE2];
 
-/// Needed by the comparison with released versions.
+/// Needed by the comparison with the latest release.
 pub const RELEASED: &[Package] =
     &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }, CURL];
 

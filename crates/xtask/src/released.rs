@@ -1,5 +1,5 @@
-//! The programs of released versions, which the stages `released` and `ansible` test against.
-//! `cargo xtask build-released` builds them from their commits.
+//! The programs of the latest release, which the stages `released` and `ansible` test against.
+//! `cargo xtask build-released` builds them from its commit.
 
 use std::env;
 use std::path::{self, PathBuf};
@@ -11,7 +11,7 @@ use crate::workspace;
 
 const DIR_VARIABLE: &str = "RUSTY_KV_TEST_RELEASED";
 
-/// The directory of the released programs. It has a folder for each release, named after its commit.
+/// The directory of the released programs. They are in a folder that is named after the release's commit.
 pub fn dir() -> PathBuf {
     let from_env = env::var_os(DIR_VARIABLE).and_then(|dir| path::absolute(dir).ok());
     from_env.unwrap_or_else(|| workspace::target_dir().join("released"))
@@ -25,13 +25,13 @@ pub fn script(name: &str) -> Command {
     python
 }
 
-/// Builds the programs of these released versions, or of all if `versions` is empty.
-pub fn build(versions: &[String]) -> Result<(), String> {
+/// Builds the programs of the latest release, unless they are there already.
+pub fn build() -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     packages::install_missing(packages::RELEASED)?;
 
     let mut build = script("build.py");
-    build.arg(workspace::target_dir().join("released-build")).args(versions);
+    build.arg(workspace::target_dir().join("released-build"));
     workspace::share_rocksdb(&mut build);
     shell::run(&mut build)
 }

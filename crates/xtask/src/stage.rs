@@ -85,7 +85,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "released",
-        about: "commands and requests, compared with the recorded answers of each released version; a cluster \
+        about: "commands and requests, compared with the recorded answers of the latest release; a cluster \
                 that serves while it is upgraded, which needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
         test_prefixes: &[],

@@ -10,7 +10,7 @@ use crate::stage;
 use crate::step::{Step, StepKind};
 use crate::workspace;
 
-/// The default stage that pushes leave out. It needs a build of every released version, which takes too long.
+/// The default stage that pushes leave out. It needs a build of the latest release, which takes too long.
 const NOT_ON_PUSH: &str = "released";
 
 fn read(name: &str) -> String {
@@ -106,16 +106,14 @@ fn tags_and_weekly_runs_have_every_stage() {
 }
 
 #[test]
-fn tags_and_weekly_runs_build_the_released_versions() {
+fn tags_and_weekly_runs_build_the_latest_release() {
     for workflow in ["release.yml", "weekly.yml"] {
         assert!(job(workflow, "released").contains("build-released: true"), "{workflow}");
         let matrix = job(workflow, "stage");
         assert!(stages(&calls(&matrix)).contains(&"ansible"), "{workflow}");
-        assert!(matrix.contains("build-previous: ${{ matrix.stage == 'ansible' }}"), "{workflow}");
+        assert!(matrix.contains("build-released: ${{ matrix.stage == 'ansible' }}"), "{workflow}");
     }
-    assert!(
-        read("xtask.yml").contains("inputs.build-previous\n        run: cargo xtask build-released previous")
-    );
+    assert!(read("xtask.yml").contains("inputs.build-released\n        run: cargo xtask build-released\n"));
 }
 
 #[test]
@@ -134,12 +132,12 @@ fn upgrade_without_the_previous_release_is_missing() {
     assert!(matches!(steps[..], [Step { kind: StepKind::Missing(_), .. }]));
 }
 
-/// `build-released previous` builds the last one in the comparison's list.
+/// `build-released` builds the release that the comparison names.
 #[test]
 fn upgrade_starts_from_the_last_release() {
     let script = fs::read_to_string(workspace::root().join("tests/released/comparison/compare.py")).unwrap();
-    let last = script.lines().rfind(|line| line.starts_with("    Release(")).unwrap();
-    assert!(last.contains(install::PREVIOUS), "set PREVIOUS in install.rs to the commit of {last}");
+    let release = script.lines().find(|line| line.starts_with("RELEASE = ")).unwrap();
+    assert!(release.contains(install::PREVIOUS), "set PREVIOUS in install.rs to the commit of {release}");
 }
 
 #[test]

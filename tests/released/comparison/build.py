@@ -1,6 +1,6 @@
-"""Builds the programs of released versions from their commits. It never replaces those that are there.
+"""Builds the programs of the latest release from its commit, unless they are there already.
 
-    build.py BUILD_DIR [VERSION | previous]...
+    build.py BUILD_DIR
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from compare import CHECKOUT, PROGRAMS, RELEASES
+from compare import CHECKOUT, PROGRAMS, RELEASE
 
-# Every release has the programs under the short names, but the first one has no others.
+# Cargo's name of each program, and its name in a package.
 INSTALLED_NAMES = {"server": "rusty-kvd", "client": "rusty-kv"}
 
 
@@ -23,8 +23,8 @@ def compile_commit(commit: str, build_dir: Path) -> None:
     if archive.returncode != 0:
         sys.exit(f"this clone lacks the commit {commit}; if it is shallow, run `git fetch --unshallow`")
     with tempfile.TemporaryDirectory() as source:
-        # The versions share their compiled dependencies. With the commit's old modification times, cargo would also
-        # take the previous version's crates for up to date.
+        # The build directory may be left from an earlier release. With the commit's old modification times, cargo
+        # would take that release's crates for up to date.
         subprocess.run(["tar", "--extract", "--touch"], cwd=source, input=archive.stdout, check=True)
         cargo = ["cargo", "build", "--release", "--locked", "--workspace"]
         cargo += [f"--bin={program}" for program in INSTALLED_NAMES]
@@ -44,17 +44,10 @@ def store(built: Path, folder: Path) -> None:
 
 def main() -> None:
     build_dir = Path(sys.argv[1]).resolve()
-    commits = {release.version: release.commit for release in RELEASES}
-    named = [RELEASES[-1].version if name == "previous" else name for name in sys.argv[2:]]
-    versions = named or list(commits)
-    if unknown := [version for version in versions if version not in commits]:
-        sys.exit(f"{unknown[0]} is not among the released versions: {', '.join(commits)}")
-    for version in versions:
-        folder = PROGRAMS / commits[version]
-        if not folder.is_dir():
-            compile_commit(commits[version], build_dir)
-            store(build_dir / "release", folder)
-        print(f"{version} is in {folder}", flush=True)
+    if not PROGRAMS.is_dir():
+        compile_commit(RELEASE.commit, build_dir)
+        store(build_dir / "release", PROGRAMS)
+    print(f"{RELEASE.version} is in {PROGRAMS}")
 
 
 if __name__ == "__main__":

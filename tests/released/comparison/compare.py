@@ -1,5 +1,5 @@
-"""Runs every script with the new programs, and compares the results with those recorded of each released version.
-Then runs a mixed cluster with each. Reports like a test binary of cargo.
+"""Runs every script with the new programs, and compares the results with those recorded of the latest release.
+Then runs clusters that mix both versions. Reports like a test binary of cargo.
 
     compare.py SERVER CLIENT [--record] [SCRIPT | mixed]...
 
@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import judge
+import mixed
 import recordings
 import sandbox
 import script
@@ -36,33 +37,22 @@ class Release:
     min_compared: int
 
 
-# The oldest first.
-RELEASES = [
-    Release("0.1.0", "5be94bf", 140),
-    Release("0.2.0", "0b6cbaa", 660),
-    Release("0.3.0", "7ea5de9", 720),
-    Release("0.4.0", "2d19ac6", 780),
-    Release("0.5.0", "9015f8b", 780),
-    Release("0.6.0", "10284eb", 780),
-    Release("0.7.0", "d6fef7d", 780),
-    Release("0.8.0", "d82cdc7", 780),
-    Release("0.9.0", "800cd4c", 780),
-]
-NEW = "Unreleased"
+# The latest release, whose programs must work beside the new ones.
+RELEASE = Release("0.10.0", "8ca9bcc", min_compared=780)
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"
 CHECKOUT = script.ROOT.parent.parent
-PROGRAMS = Path(os.environ.get(PROGRAMS_VARIABLE) or CHECKOUT / "target/released")
+PROGRAMS = Path(os.environ.get(PROGRAMS_VARIABLE) or CHECKOUT / "target/released") / RELEASE.commit
 # The runs mostly wait, for elections and timeouts.
 PARALLEL_RUNS = 6
 EXIT_UNKNOWN = "4"
 # Selects the mixed clusters, as the name of a script selects that script.
 MIXED = "mixed"
 RECORD = "--record"
-LAST_WITHOUT_RELAY_STREAM = "0.6.0"
 
-# The node and the client of each version.
-Programs = dict[str, list[Path]]
-Runs = dict[tuple[str, Path], judge.Observed]
+# The node and the client of one version.
+Programs = list[Path]
+# What one version did in each script.
+Runs = dict[Path, judge.Observed]
 # The name of each test, and what it found wrong.
 Results = dict[str, list[str]]
 
@@ -73,17 +63,11 @@ def unpack(archive: Path, program: Path) -> Path:
     return program
 
 
-def unpack_releases(folder: Path) -> Programs:
-    return {
-        release.version: [
-            unpack(PROGRAMS / release.commit / f"{program}.xz", folder / f"{program}-{release.commit}")
-            for program in ("rusty-kvd", "rusty-kv")
-        ]
-        for release in RELEASES
-    }
+def unpack_release(folder: Path) -> Programs:
+    return [unpack(PROGRAMS / f"{program}.xz", folder / program) for program in ("rusty-kvd", "rusty-kv")]
 
 
-def run_in_sandbox(folder: Path, module: str, *arguments: Path) -> subprocess.CompletedProcess[str]:
+def run_in_sandbox(folder: Path, module: str, *arguments: Path | str) -> subprocess.CompletedProcess[str]:
     """The module's first argument is an empty home in `folder`."""
     with tempfile.TemporaryDirectory(dir=folder) as home:
         python = [*sandbox.UNSHARE, sys.executable, "-B", str(sandbox.HERE / module)]
@@ -91,35 +75,23 @@ def run_in_sandbox(folder: Path, module: str, *arguments: Path) -> subprocess.Co
 
 
 def observe_all(folder: Path, programs: Programs, shim: Path, scripts: list[Path]) -> Runs:
-    def observe(run: tuple[str, Path]) -> judge.Observed:
-        version, path = run
-        done = run_in_sandbox(folder, "observe.py", *programs[version], shim, path)
+    def observe(path: Path) -> judge.Observed:
+        done = run_in_sandbox(folder, "observe.py", *programs, shim, path)
         if done.returncode != 0:
-            sys.exit(f"{path.name} could not be run with the version {version}:\n{done.stderr}")
+            sys.exit(f"{path.name} could not be run with {programs[0]}:\n{done.stderr}")
         return dict(json.loads(done.stdout))
 
-    runs = [(version, path) for path in scripts for version in programs]
     with ThreadPoolExecutor(PARALLEL_RUNS) as pool:
-        observed = dict(zip(runs, pool.map(observe, runs)))
-    # An unknown outcome gives nothing to compare with, and a released program cannot be fixed. So its run is
-    # repeated once, alone. A run of the new programs never is.
-    for version, path in runs:
-        if steps := unknown_outcomes(observed[version, path]) - unknown_outcomes(observed[NEW, path]):
-            print(f"{version}: repeating {path.name}, because of an unknown outcome in {sorted(steps)}")
-            observed[version, path] = observe((version, path))
-    return observed
+        return dict(zip(scripts, pool.map(observe, scripts)))
 
 
-def check_mixed_clusters(folder: Path, programs: Programs, shim: Path) -> Results:
-    def check(run: tuple[str, str, str]) -> tuple[str, list[str]]:
-        name, module, version = run
-        done = run_in_sandbox(folder, module, *programs[NEW], shim, *programs[version])
-        return f"{MIXED}::{name}_{version}", [done.stderr] if done.returncode != 0 else []
+def check_mixed_clusters(folder: Path, new: Programs, old: Programs, shim: Path) -> Results:
+    def check(scenario: str) -> tuple[str, list[str]]:
+        done = run_in_sandbox(folder, "mixed.py", *new, shim, *old, scenario)
+        return f"{MIXED}::{scenario}", [done.stderr] if done.returncode != 0 else []
 
-    runs = [("works_beside", "mixed.py", release.version) for release in RELEASES]
-    runs.append(("relays_beside", "relayed.py", LAST_WITHOUT_RELAY_STREAM))
     with ThreadPoolExecutor(PARALLEL_RUNS) as pool:
-        return dict(pool.map(check, runs))
+        return dict(pool.map(check, mixed.SCENARIOS))
 
 
 def unknown_outcomes(observed: judge.Observed) -> set[str]:
@@ -138,48 +110,51 @@ def unfaithful_steps(path: Path, observed: judge.Observed) -> list[str]:
     return wrong
 
 
-def compare_all(runs: Runs, scripts: list[Path], intended: list[judge.Intended], is_complete: bool) -> Results:
-    results = {f"{path.stem}::runs_as_written": unfaithful_steps(path, runs[NEW, path]) for path in scripts}
+def compare_all(old: Runs, new: Runs, intended: list[judge.Intended], is_complete: bool) -> Results:
+    results: Results = {}
     unused = set(intended)
-    for index, release in enumerate(RELEASES):
-        # All other versions are later ones, also the one that is being released.
-        known = {other.version for other in RELEASES[: index + 1]}
-        compared = lacking = 0
-        for path in scripts:
-            comparison = judge.compare(script.paragraphs(path), runs[release.version, path], runs[NEW, path])
-            compared, lacking = compared + comparison.compared, lacking + comparison.lacking
-            unintended = []
-            for step, difference in comparison.differences:
-                lines = {line for line in intended if line.version not in known and line.covers(step, difference)}
-                unused -= lines
-                if not lines:
-                    unintended.append(f"{step}\n        {difference}")
-            if comparison.compared:
-                results[f"{path.stem}::same_as_{release.version}"] = unintended
-        print(f"{release.version}: {compared} steps compared, {lacking} need a later version")
-        if is_complete:
-            too_few = [f"expected at least {release.min_compared}"] if compared < release.min_compared else []
-            results[f"enough_is_compared_with_{release.version}"] = too_few
+    compared = lacking = 0
+    for path, observed in new.items():
+        comparison = judge.compare(script.paragraphs(path), old[path], observed)
+        compared += comparison.compared
+        lacking += comparison.lacking
+
+        unintended = []
+        for step, difference in comparison.differences:
+            lines = {line for line in intended if line.version != RELEASE.version and line.covers(step, difference)}
+            unused -= lines
+            if not lines:
+                unintended.append(f"{step}\n        {difference}")
+        results[f"{path.stem}::runs_as_written"] = unfaithful_steps(path, observed)
+        results[f"{path.stem}::same_as_{RELEASE.version}"] = unintended
+
+    print(f"{RELEASE.version}: {compared} steps compared, {lacking} need a later version")
     if is_complete:
+        too_few = compared < RELEASE.min_compared
+        results["enough_is_compared"] = [f"expected at least {RELEASE.min_compared}"] if too_few else []
         results["intended_differences_exist"] = [f"matches nothing: {line}" for line in intended if line in unused]
     return results
 
 
-def record(folder: Path, programs: Programs, shim: Path, scripts: list[Path]) -> None:
-    runs = observe_all(folder, programs, shim, scripts)
-    for path in scripts:
-        recordings.save(path, {release.version: runs[release.version, path] for release in RELEASES})
+def record(folder: Path, old: Programs, shim: Path, new_runs: Runs) -> None:
+    """Replaces the recordings of the scripts that the new programs have run."""
+    for path, observed in observe_all(folder, old, shim, list(new_runs)).items():
+        # An unknown outcome gives nothing to compare with, and a released program cannot be fixed. So its run is
+        # repeated once, alone. A run of the new programs never is.
+        if steps := unknown_outcomes(observed) - unknown_outcomes(new_runs[path]):
+            print(f"repeating {path.name}, because of an unknown outcome in {sorted(steps)}")
+            observed = observe_all(folder, old, shim, [path])[path]
+        recordings.save(path, RELEASE.version, observed)
 
 
 def load_recordings(scripts: list[Path]) -> Runs:
-    versions = [release.version for release in RELEASES]
     try:
-        return {(version, path): facts for path in scripts for version, facts in recordings.load(path, versions).items()}
+        return {path: recordings.load(path, RELEASE.version) for path in scripts}
     except recordings.Outdated as why:
         sys.exit(f"{why}; record again with {RECORD}, as tests/released/README.md describes")
 
 
-def check_programs(new: list[Path], words: list[str], intended: list[judge.Intended], has_releases: bool) -> Results:
+def check_programs(new: Programs, words: list[str], intended: list[judge.Intended], has_release: bool) -> Results:
     """Without names among the `words`, everything is checked. Mixed clusters need the released programs."""
     names = [word for word in words if word != RECORD]
     named = [script.SCRIPTS / f"{name}.txt" for name in names if name != MIXED]
@@ -187,18 +162,18 @@ def check_programs(new: list[Path], words: list[str], intended: list[judge.Inten
         sys.exit(f"{script.SCRIPTS} has no script {', '.join(unknown)}")
     scripts = named if names else sorted(script.SCRIPTS.glob("*.txt"))
     results: Results = {}
-    # /tmp may be a tmpfs, where a node has an alert that the releases lack.
+    # /tmp may be a tmpfs, where a node has an alert that the recordings lack.
     with tempfile.TemporaryDirectory(prefix="released-", dir="/var/tmp") as scratch:
         folder = Path(scratch)
         shim = sandbox.build_shim(folder)
-        programs = {NEW: new} | (unpack_releases(folder) if has_releases else {})
-        if RECORD in words:
-            record(folder, programs, shim, scripts)
+        old = unpack_release(folder) if has_release else []
         if scripts:
-            runs = load_recordings(scripts) | observe_all(folder, {NEW: new}, shim, scripts)
-            results |= compare_all(runs, scripts, intended, is_complete=not names)
-        if has_releases and (not names or MIXED in names):
-            results |= check_mixed_clusters(folder, programs, shim)
+            new_runs = observe_all(folder, new, shim, scripts)
+            if RECORD in words:
+                record(folder, old, shim, new_runs)
+            results |= compare_all(load_recordings(scripts), new_runs, intended, is_complete=not names)
+        if has_release and (not names or MIXED in names):
+            results |= check_mixed_clusters(folder, new, old, shim)
     return results
 
 
@@ -208,9 +183,9 @@ def check_rules() -> Results:
     return {name: [trace for _, trace in outcome.errors + outcome.failures] for name, outcome in outcomes.items()}
 
 
-def why_no_releases(released: Path) -> str | None:
-    if missing := [release.commit for release in RELEASES if not (released / release.commit).is_dir()]:
-        return f"{released} lacks the released programs {', '.join(missing)}; run `cargo xtask build-released`"
+def why_no_release() -> str | None:
+    if not PROGRAMS.is_dir():
+        return f"{PROGRAMS} lacks the programs of {RELEASE.version}; run `cargo xtask build-released`"
     return None if platform.machine() == "x86_64" else "the released programs are for amd64"
 
 
@@ -223,12 +198,12 @@ def main() -> int:
     results = check_rules()
     results["changelog_has_intended_differences"] = [str(line) for line in intended if not line.is_in(changelog)]
     no_sandbox = None if sandbox.is_available() else "the comparison needs root or user namespaces"
-    reason = no_sandbox or why_no_releases(PROGRAMS)
+    reason = no_sandbox or why_no_release()
     if reason and RECORD in words:
         sys.exit(f"cannot record: {reason}")
     if not no_sandbox:
         new = [Path(server).resolve(), Path(client).resolve()]
-        results |= check_programs(new, words, intended, has_releases=not reason)
+        results |= check_programs(new, words, intended, has_release=not reason)
     for name, faults in results.items():
         print(f"test {name} ... {'FAILED' if faults else 'ok'}", *faults, sep="\n    ")
     failed = sum(map(bool, results.values()))

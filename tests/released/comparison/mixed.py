@@ -1,19 +1,31 @@
-"""Upgrades a released version's cluster one node at a time, inside the sandbox. Meanwhile both versions lead, and each
-version's client reads what the other has written. Exits with a message at the first step that fails.
+"""Runs a cluster with nodes of the latest release and new ones, inside the sandbox. Exits with a message at the first
+step that fails.
 
-    mixed.py HOME SERVER CLIENT SHIM OLD_SERVER OLD_CLIENT
+    mixed.py HOME SERVER CLIENT SHIM OLD_SERVER OLD_CLIENT SCENARIO
 """
 
 from __future__ import annotations
 
+import itertools
 import random
+import re
+import shlex
 import subprocess
 import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import unquote
 
+import script
 from sandbox import STEP_TIMEOUT_S, Shell
 
 NODES = (1, 2, 3)
+# The prelude's `start` adds the number of the node to this port.
+BASE_PORT = 5100
 # The folder with the released programs, in the shell's home.
 OLD = "old"
 OLD_CLIENT = f"{OLD}/kv"
@@ -27,10 +39,21 @@ SLOW_UPLOAD_ATTEMPTS = 5
 # Long enough for elections on a busy machine. It ends before the step's timeout, so that the client gives its reason.
 CLIENT_TIMEOUT_S = 60
 REPORTED_LOG_LINES = 10
+# The prefix of the keys that are written during restarts, and the folder with their values.
+BACKGROUND = "background"
+WRITER_PAUSE_S = 0.05
+# How many plain gRPC writes a starting node must acknowledge.
+PLAIN_WRITES = 10
+GRPC_OK = "grpc-status: 0\n"
+# A released node refuses plain writes with these words until it knows a leader and a feature level above 0.
+NOT_READY = re.compile("belongs to no cluster yet|no leader is known|leads at")
+# The data of 0.5.0, at feature level 9, and the port that it has stored for each node.
+DATA_BELOW_FLOOR = script.ROOT / "9015f8b.tar.xz"
+STORED_PORTS = {1: 42_051, 2: 42_052, 3: 42_053}
 
 
 def addresses(*nodes: int) -> str:
-    return ",".join(f"127.0.0.1:{5100 + node}" for node in nodes)
+    return ",".join(f"127.0.0.1:{BASE_PORT + node}" for node in nodes)
 
 
 def client_at(client: str, *nodes: int) -> str:
@@ -39,6 +62,12 @@ def client_at(client: str, *nodes: int) -> str:
 
 def peers_of(node: int) -> list[int]:
     return [peer for peer in NODES if peer != node]
+
+
+def set_request(key: str) -> bytes:
+    """The body of a gRPC call of `Kv.Set` whose value equals its key. The key must be shorter than 128 bytes."""
+    message = b"".join(bytes([field << 3 | 2, len(key)]) + key.encode() for field in (1, 2))
+    return b"\0" + len(message).to_bytes(4, "big") + message
 
 
 class Cluster:
@@ -57,11 +86,18 @@ class Cluster:
         except subprocess.TimeoutExpired:
             fault = f"still running after {STEP_TIMEOUT_S} s"
         logs = self.shell.run(f"tail -n {REPORTED_LOG_LINES} n?.log").stdout.decode()
-        sys.exit(f"with {len(self.upgraded)} of {len(NODES)} nodes upgraded: {command}\n{fault}\n{logs}")
+        sys.exit(f"with the new version on the nodes {self.upgraded}: {command}\n{fault}\n{logs}")
 
-    def start(self, node: int) -> None:
-        command = f"start {node} --peers {addresses(*peers_of(node))}"
+    def start(self, node: int, flags: str = "") -> None:
+        """Without flags, the node forms a cluster with the other `NODES`."""
+        command = f"start {node} {flags or '--peers ' + addresses(*peers_of(node))}"
         self.run(command if node in self.upgraded else f"PATH=$HOME/{OLD}:$PATH {command}")
+
+    def start_at(self, port: int, node: int, flags: str = "") -> None:
+        """Starts a node on any port. An old one waits so long before an election that a new one leads."""
+        program, election_ms = ("kvd", "2000-3000") if node in self.upgraded else (f"{OLD}/kvd", "20000-30000")
+        flags += f" --port {port} --data-dir n{node} --interface lo --election-ms {election_ms}"
+        self.run(f"{program} {flags} >n{node}.log 2>&1 &")
 
     def await_healthy(self) -> None:
         self.run(f"{client_at(OLD_CLIENT, *NODES)} wait --healthy")
@@ -80,15 +116,81 @@ class Cluster:
             for key in keys:
                 self.run(f"{client_at(client, node)} get {key} | cmp - {key}")
 
-    def upgrade(self, node: int) -> None:
-        """The node misses some writes, so that it has to catch up with a leader that is old, if one is left."""
-        leader = peers_of(node)[-1]
+    @contextmanager
+    def under_writes(self) -> Iterator[None]:
+        """Both clients write values of each size meanwhile, and none of these writes may fail."""
+        (self.shell.home / BACKGROUND).mkdir(exist_ok=True)
+        is_over = threading.Event()
+
+        def write_until_over(client: str, name: str) -> None:
+            for number, size in enumerate(itertools.cycle(VALUE_BYTES)):
+                key = f"{BACKGROUND}/{name}-{number}"
+                (self.shell.home / key).write_bytes(random.Random(key).randbytes(size))
+                self.run(f"{client_at(client, *NODES)} upload {key} {key}")
+                if is_over.wait(WRITER_PAUSE_S):
+                    return
+
+        with ThreadPoolExecutor() as pool:
+            clients = {"old": OLD_CLIENT, "new": NEW_CLIENT}
+            writers = [
+                pool.submit(write_until_over, client, f"{len(self.upgraded)}-upgraded-{name}-client")
+                for name, client in clients.items()
+            ]
+            try:
+                yield
+            finally:
+                is_over.set()
+            for writer in writers:
+                writer.result()
+
+    def check_background_values(self) -> None:
+        for node in NODES:
+            download = f"{client_at(NEW_CLIENT, node)} download {BACKGROUND}/ from-n{node}"
+            self.run(f"{download} && diff --recursive {BACKGROUND} from-n{node}")
+
+    def upgrade(self, node: int, leader: int) -> None:
+        """Restarts the node with the new version, under writes. It misses some, so that it has to catch up."""
         self.make_leader(leader)
-        self.run(f"stop {node}")
-        self.write(OLD_CLIENT, leader, f"without-n{node}")
-        self.upgraded.append(node)
-        self.start(node)
-        self.await_healthy()
+        with self.under_writes():
+            self.run(f"stop {node}")
+            self.write(OLD_CLIENT, peers_of(node)[-1], f"without-n{node}")
+            self.upgraded.append(node)
+            self.start(node)
+            self.await_healthy()
+
+    def set_by_plain_grpc(self, address: str, key: str) -> str:
+        """Makes one call, which follows no redirect, and returns the headers and trailers of its response."""
+        (self.shell.home / "request").write_bytes(set_request(key))
+        self.run(
+            "curl -sS --http2-prior-knowledge -H content-type:application/grpc -H te:trailers --data-binary @request "
+            f"-H grpc-timeout:{CLIENT_TIMEOUT_S}S -D headers -o response http://{address}/rustykv.v1.Kv/Set"
+        )
+        return unquote((self.shell.home / "headers").read_text())
+
+    @contextmanager
+    def under_first_writes(self, address: str) -> Iterator[None]:
+        """Writes by plain gRPC and with the old client through a node that has no leader yet. The block must give it one."""
+        client = f"{OLD_CLIENT} --addr {address} --timeout {CLIENT_TIMEOUT_S}s"
+        plain_keys = [f"plain-{number}" for number in range(PLAIN_WRITES)]
+
+        def write_plain() -> None:
+            deadline = time.monotonic() + STEP_TIMEOUT_S
+            for key in plain_keys:
+                response = self.set_by_plain_grpc(address, key)
+                while key == plain_keys[0] and NOT_READY.search(response) and time.monotonic() < deadline:
+                    response = self.set_by_plain_grpc(address, key)
+                if GRPC_OK not in response:
+                    sys.exit(f"{address} did not store {key}:\n{response}")
+
+        self.run(f"eventually {client} status")
+        with ThreadPoolExecutor() as pool:
+            writers = [pool.submit(write_plain), pool.submit(self.run, f"{client} set by-client by-client")]
+            yield
+            for writer in writers:
+                writer.result()
+
+        for key in [*plain_keys, "by-client"]:
+            self.run(f"{client} get {key} | grep -x {key}")
 
     def make_leader(self, node: int) -> None:
         # A transfer is given up after one election timeout, which a busy machine may miss.
@@ -133,17 +235,8 @@ class Cluster:
         self.await_healthy()
 
 
-def cluster_from_arguments() -> Cluster:
-    home, server, client, shim, old_server, old_client = map(Path, sys.argv[1:])
-    cluster = Cluster(Shell(home, server, client, shim))
-    (home / OLD).mkdir()
-    (home / OLD / "kvd").symlink_to(old_server)
-    (home / OLD_CLIENT).symlink_to(old_client)
-    return cluster
-
-
-def main() -> None:
-    cluster = cluster_from_arguments()
+def rolling_upgrade(cluster: Cluster) -> None:
+    """Upgrades one node after the other. Meanwhile both versions lead, and each client reads the other's writes."""
     for node in NODES:
         cluster.start(node)
     cluster.await_healthy()
@@ -152,16 +245,70 @@ def main() -> None:
 
     *others, last = NODES
     for node in others:
-        cluster.upgrade(node)
+        cluster.upgrade(node, leader=last)
         cluster.check_clients(leader=last, follower=node)
         cluster.check_clients(leader=node, follower=last)
         if len(cluster.upgraded) == 1:
             cluster.check_slow_uploads(leader=node)
 
-    cluster.upgrade(last)
+    cluster.upgrade(last, leader=last)
     cluster.run(f"await_level {NEW_CLIENT}")
     cluster.check_clients(leader=last, follower=others[0])
     cluster.check_values(NEW_CLIENT, cluster.keys)
+    cluster.check_background_values()
+
+
+def old_node_joins(cluster: Cluster) -> None:
+    """A fresh old node joins a new leader, and gets writes before it has learnt the feature level."""
+    leader, newcomer = NODES[:2]
+    cluster.upgraded.append(leader)
+    cluster.start(leader, "--expect 1")
+    cluster.run(f"await_level {NEW_CLIENT}")
+
+    cluster.start(newcomer, "--expect 2")
+    with cluster.under_first_writes(addresses(newcomer)):
+        cluster.run(f"eventually {client_at(NEW_CLIENT, leader)} member add n{newcomer}")
+
+
+def old_node_forms_cluster(cluster: Cluster) -> None:
+    """A fresh old node forms a cluster with two new ones, and gets writes from the first election on."""
+    old, *new = NODES
+    cluster.upgraded.extend(new)
+    cluster.start_at(BASE_PORT + old, old, f"--peers {addresses(*new)}")
+    with cluster.under_first_writes(addresses(old)):
+        for node in new:
+            cluster.start(node)
+    cluster.await_healthy()
+
+
+def old_node_relays_below_floor(cluster: Cluster) -> None:
+    """An old node relays writes by the rules of its data's feature level, until it notices that a new leader has
+    raised the level to the floor."""
+    old, *new = NODES
+    cluster.upgraded.extend(new)
+    cluster.run(f"tar --extract --no-same-owner --strip-components 1 --file {shlex.quote(str(DATA_BELOW_FLOOR))} open")
+
+    cluster.start_at(STORED_PORTS[old], old)
+    with cluster.under_first_writes(f"127.0.0.1:{STORED_PORTS[old]}"):
+        for node in new:
+            cluster.start_at(STORED_PORTS[node], node)
+
+
+SCENARIOS = {
+    scenario.__name__: scenario
+    for scenario in (rolling_upgrade, old_node_joins, old_node_forms_cluster, old_node_relays_below_floor)
+}
+
+
+def main() -> None:
+    *paths, scenario = sys.argv[1:]
+    home, server, client, shim, old_server, old_client = map(Path, paths)
+    shell = Shell(home, server, client, shim)
+    (home / OLD).mkdir()
+    (home / OLD / "kvd").symlink_to(old_server)
+    (home / OLD_CLIENT).symlink_to(old_client)
+
+    SCENARIOS[scenario](Cluster(shell))
 
 
 if __name__ == "__main__":

@@ -67,9 +67,9 @@ await_counted() {
     eventually sh -c "! kv -o json bucket list | grep '\"counting\":true'"
 }
 
-# await_alert NAME COMMAND: repeats the command until the alert holds, if this version has alerts.
+# await_alert NAME COMMAND: repeats the command until the alert holds.
 await_alert() {
-    ! kv alerts --help >/dev/null 2>&1 || eventually sh -c "$2; kv alerts | grep -F '[$1]'"
+    eventually sh -c "$2; kv alerts | grep -F '[$1]'"
 }
 
 # without_bytes: zeroes the sizes in JSON. Those of a backup include its records, with their revisions.

@@ -1,6 +1,6 @@
-"""Stores what the released versions answer to a script. Their programs never change, so they run only once.
+"""Stores what the latest release answers to a script. Its programs never change, so they run only once.
 
-A recording holds the facts of every release, and a hash of all that could change them: the script, and the code that
+A recording holds the facts, the version, and a hash of all that could change them: the script, and the code that
 observes it. A recording with another hash is refused, because it would be compared with different steps or facts.
 """
 
@@ -23,12 +23,9 @@ OBSERVER = [
     )
 ]
 
-# The facts of each version.
-Recording = dict[str, judge.Observed]
-
 
 class Outdated(Exception):
-    """The recording is missing or damaged, or was made with another script, observer or list of versions."""
+    """The recording is missing or damaged, or was made with another script, observer or version."""
 
 
 def digest(files: list[Path]) -> str:
@@ -39,15 +36,17 @@ def file_of(path: Path, folder: Path) -> Path:
     return folder / f"{path.stem}.json.xz"
 
 
-def save(path: Path, recording: Recording, folder: Path = FOLDER, observer: list[Path] = OBSERVER) -> None:
+def save(
+    path: Path, version: str, observed: judge.Observed, folder: Path = FOLDER, observer: list[Path] = OBSERVER
+) -> None:
     """Writes the recording of the script at `path`."""
-    text = json.dumps({"hash": digest([path, *observer]), "versions": recording}, indent=1)
+    text = json.dumps({"hash": digest([path, *observer]), "version": version, "steps": observed}, indent=1)
     folder.mkdir(exist_ok=True)
     file_of(path, folder).write_bytes(lzma.compress(text.encode()))
 
 
-def load(path: Path, versions: list[str], folder: Path = FOLDER, observer: list[Path] = OBSERVER) -> Recording:
-    """Reads the recording of the script at `path`, which must be current and have all these versions."""
+def load(path: Path, version: str, folder: Path = FOLDER, observer: list[Path] = OBSERVER) -> judge.Observed:
+    """Reads the recording of the script at `path`, which must be current and of this version."""
     if not file_of(path, folder).exists():
         raise Outdated(f"{path.name} has no recording")
     try:
@@ -57,6 +56,6 @@ def load(path: Path, versions: list[str], folder: Path = FOLDER, observer: list[
 
     if stored["hash"] != digest([path, *observer]):
         raise Outdated(f"{path.name} or the code that observes it has changed since its recording")
-    if missing := [version for version in versions if version not in stored["versions"]]:
-        raise Outdated(f"the recording of {path.name} lacks {', '.join(missing)}")
-    return dict(stored["versions"])
+    if stored["version"] != version:
+        raise Outdated(f"the recording of {path.name} is of {stored['version']}, and not of {version}")
+    return dict(stored["steps"])

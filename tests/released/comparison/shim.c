@@ -1,6 +1,6 @@
 /* Keeps this machine's clock and disk out of the results. The clock counts as synchronized unless the file
- * UNSYNCHRONIZED_WHEN exists, and no sync waits for the disk, so a busy one raises no alert. Syncs hang while the file
- * HUNG_WHEN exists. Loaded with LD_PRELOAD. */
+ * UNSYNCHRONIZED_WHEN exists, and no sync waits for the disk, so a busy one raises no alert.
+ * Loaded with LD_PRELOAD. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/timex.h>
@@ -18,10 +18,6 @@ int adjtimex(struct timex *clock) {
 }
 
 int fsync(int fd) {
-    const char *when = getenv("HUNG_WHEN");
-    while (when != NULL && access(when, F_OK) == 0) {
-        usleep(10000);
-    }
     return 0;
 }
 

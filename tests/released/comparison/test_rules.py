@@ -62,22 +62,22 @@ class Rules(unittest.TestCase):
             self.assertEqual(Request.parse(request.line()), request, seed)
 
     def test_a_recording_is_refused_once_its_script_or_observer_has_changed(self) -> None:
-        recording = {"1": {"step": {"exit": "0"}}}
+        recording = {"step": {"exit": "0"}}
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
             path, observer = folder / "script.txt", folder / "observe.py"
             for changed in (path, observer):
                 for file in (path, observer):
                     file.write_text("before")
-                recordings.save(path, recording, folder, [observer])
-                self.assertEqual(recordings.load(path, ["1"], folder, [observer]), recording)
-                self.assertRaises(recordings.Outdated, recordings.load, path, ["1", "2"], folder, [observer])
+                recordings.save(path, "1", recording, folder, [observer])
+                self.assertEqual(recordings.load(path, "1", folder, [observer]), recording)
+                self.assertRaises(recordings.Outdated, recordings.load, path, "2", folder, [observer])
 
                 changed.write_text("after")
-                self.assertRaises(recordings.Outdated, recordings.load, path, ["1"], folder, [observer])
+                self.assertRaises(recordings.Outdated, recordings.load, path, "1", folder, [observer])
 
             recordings.file_of(path, folder).write_bytes(b"")
-            self.assertRaises(recordings.Outdated, recordings.load, path, ["1"], folder, [observer])
+            self.assertRaises(recordings.Outdated, recordings.load, path, "1", folder, [observer])
 
     def test_the_hash_covers_every_module_of_the_observer(self) -> None:
         modules = {file.stem: file for file in recordings.OBSERVER if file.suffix == ".py"}
