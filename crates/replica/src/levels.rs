@@ -2,7 +2,7 @@
 //! would compute another state from a newer rule. So a feature is used only once its level is active, which the
 //! leader arranges when all members support it.
 //!
-//! A released level never changes.
+//! A released level never changes. The levels up to [`FLOOR`](crate::FLOOR) matter only for replaying old logs.
 
 /// The features of the first version: values, blobs and tokens.
 pub const BASE: u32 = 0;
@@ -17,7 +17,6 @@ pub const TRANSACTIONS: u32 = 3;
 /// Keys can have a time to live.
 pub const EXPIRY: u32 = 3;
 pub const LOCKS: u32 = 3;
-pub const WATCHES: u32 = 3;
 /// The state records the last complete backup.
 pub const BACKUPS: u32 = 3;
 
@@ -69,11 +68,8 @@ pub const SETTINGS: u32 = 9;
 pub const MIRROR_PROOFS: u32 = 9;
 /// The state lists the backups that are kept because many files were lost after them.
 pub const PROTECTED_BACKUPS: u32 = 9;
-/// A node that supports this level verifies the parts of blobs that it sends, even before the level is active.
-pub const VERIFIED_RANGES: u32 = 9;
 
 /// Damage in backup directories, and the folders for which backups are protected.
 pub const BACKUP_FINDINGS: u32 = 10;
 
-/// Nodes relay writes over a stream. The leader checks their logins, and accepts values that expire.
-pub const RELAY_STREAM: u32 = 11;
+// Level 11 added no command or record. With it, nodes relay writes over a stream.

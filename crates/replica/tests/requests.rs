@@ -61,11 +61,12 @@ fn id(term: u64, index: Index) -> LogId {
     LogId::new(Term(term), index)
 }
 
-/// Opens a replica whose state has applied the log up to `applied`.
+/// Opens a replica whose state has applied the log up to `applied`. It has no floor, so its log holds only the
+/// tests' own commands.
 fn open(config: Config, image: LogImage, applied: LogId) -> Result<Replica, Error> {
     Replica::open(
         config,
-        Limits::default(),
+        Limits { floor: 0, ..Limits::default() },
         image,
         Position { applied, hash: [0; 32], collect: 0, level: 0, membership: None },
     )

@@ -201,6 +201,8 @@ pub enum Failure {
     Overwritten,
     /// As far as this leader has applied its log, the feature level of the command is not active.
     LevelInactive,
+    /// The state that a read would see is below [`Limits::floor`](super::Limits::floor).
+    BelowFloor,
     /// No quorum has reported, in this term and since the last collection, that it holds the blob.
     BlobNotHeld,
     /// A membership change is in progress, or the leader has not committed the first entry of its term yet.

@@ -9,8 +9,9 @@
 //! - a write is answered "done" only when its own entry (term and index) was applied. It is answered "not
 //!   executed" only when another entry was applied at its index or it never entered the log. Otherwise it
 //!   keeps waiting, whichever node leads, and its outcome stays unknown;
-//! - a command enters the log only if its feature level is active;
-//! - a read is answered when its read index is applied;
+//! - a command enters the log only if its feature level is active, or an entry before it activates that level;
+//! - a leader appends no write before the entry that raises the level to the floor;
+//! - a read is answered when its read index is applied, and succeeds only if the level has reached the floor;
 //! - a manifest enters the log only if a quorum has reported that it holds the blob, in the current term and
 //!   since the newest `collect` entry of the log;
 //! - the log is cut only at a position that the flushed state has reached;
@@ -32,7 +33,7 @@ pub use self::io::{
     ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Reply, SuspectReason, Ticket,
 };
 use crate::{
-    Command, Error, Operation,
+    Command, Error, FLOOR, Operation,
     hashes::{HashComparison, StateHashes},
     log_retention::{LogLimits, LogRetention},
     state::{Applied, Outcome, Position},
@@ -52,6 +53,9 @@ pub struct Limits {
     /// Minimum number of ticks between two `collect` entries; a tenth of it while new data is refused
     /// for lack of disk space. [`Input::CollectSoon`] and the first garbage of a new member are exceptions.
     pub collect_ticks: u64,
+    /// The lowest feature level at which the member serves: [`FLOOR`], unless a test needs the log of an older
+    /// version.
+    pub floor: u32,
 }
 
 /// 10 minutes at 10 ms a tick.
@@ -59,7 +63,7 @@ const COLLECT_TICKS: u64 = 60_000;
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { keep: LogLimits::default(), collect_ticks: COLLECT_TICKS }
+        Limits { keep: LogLimits::default(), collect_ticks: COLLECT_TICKS, floor: FLOOR }
     }
 }
 
@@ -82,6 +86,8 @@ pub struct Replica {
     hash: [u8; 32],
     /// The active feature level at the applied index.
     level: u32,
+    /// The last term in which this node, as leader, appended the entry that raises the level to the floor.
+    floor_term: Option<Term>,
     /// An apply job is in progress.
     applying: bool,
     replies: Vec<(Ticket, Reply)>,
@@ -180,6 +186,7 @@ impl Replica {
             applied: applied.index,
             hash: position.hash,
             level: position.level,
+            floor_term: None,
             applying: false,
             replies: Vec::new(),
             limits,
@@ -264,6 +271,9 @@ impl Replica {
 
     /// Returns the work and the replies that the inputs since the last call have caused.
     pub fn effects(&mut self) -> Effects {
+        // If the entry is refused, the next call tries again.
+        let _ = self.raise_to_floor();
+
         let mut output = self.node.output();
         if let (Some(installing), Some((seq, _))) =
             (&mut self.installing, output.persist.as_ref().filter(|(_, batch)| batch.install.is_some()))
@@ -295,7 +305,7 @@ impl Replica {
 
         for read in output.reads {
             match read.result {
-                Ok(index) if index <= self.applied => self.replies.push((read.token, Reply::ReadNow)),
+                Ok(index) if index <= self.applied => self.replies.push((read.token, self.read_reply())),
                 Ok(index) => self.reads.entry(index).or_default().push(read.token),
                 Err(refusal) => self.replies.push((read.token, Reply::NotExecuted(refusal.into()))),
             }
@@ -334,6 +344,11 @@ impl Replica {
 
     pub fn applied(&self) -> Index {
         self.applied
+    }
+
+    /// The active feature level at the applied index.
+    pub fn level(&self) -> u32 {
+        self.level
     }
 
     /// Number of writes and membership changes whose outcome is still open.
@@ -382,8 +397,10 @@ impl Replica {
             return Err(Failure::NotLeader(self.node.leader()));
         }
 
+        // The command follows this entry in the log, so it need not wait until the entry is applied.
+        self.raise_to_floor()?;
         let spec = command.spec();
-        if spec.level > self.level {
+        if spec.level > self.level.max(self.limits.floor) {
             return Err(Failure::LevelInactive);
         }
         if spec.needs_space() && self.node.is_refusing() {
@@ -398,6 +415,23 @@ impl Replica {
 
         self.encode_buffer = command.encode_into(std::mem::take(&mut self.encode_buffer));
         Ok(self.node.propose(self.encode_buffer[..].into())?)
+    }
+
+    /// On a leader below the floor, appends the entry that raises the level, once in each term.
+    ///
+    /// It does not wait for members that are off: the driver gives a peer below the floor no messages. If an
+    /// earlier entry has raised the level but is not applied yet, this one is redundant and harmless.
+    fn raise_to_floor(&mut self) -> Result<(), Failure> {
+        let term = Some(self.node.term());
+        if self.level >= self.limits.floor || !self.node.is_leader() || self.floor_term == term {
+            return Ok(());
+        }
+
+        let operation = Operation::Level(self.limits.floor);
+        let raise: Command = Command { session: None, operation, origin: None };
+        self.node.propose(raise.encode().into())?;
+        self.floor_term = term;
+        Ok(())
     }
 
     /// Returns whether a quorum has confirmed the blob in this term, and since the last `collect` entry.
@@ -481,7 +515,13 @@ impl Replica {
     fn release_reads(&mut self) {
         let waiting = self.reads.split_off(&(self.applied + 1));
         let ready = std::mem::replace(&mut self.reads, waiting);
-        self.answer_all(ready.into_values().flatten(), Reply::ReadNow);
+        self.answer_all(ready.into_values().flatten(), self.read_reply());
+    }
+
+    /// Returns the reply to a read whose read index is applied. Below the floor the read is refused, and the
+    /// driver repeats it: a leader of an older version may never raise the level, so reads must not pile up here.
+    fn read_reply(&self) -> Reply {
+        if self.level >= self.limits.floor { Reply::ReadNow } else { Reply::NotExecuted(Failure::BelowFloor) }
     }
 
     /// Answers all waiting writes and membership changes as unknown once this node has been removed and no

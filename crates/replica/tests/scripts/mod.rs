@@ -5,6 +5,7 @@
 //! what a retried write means.
 
 mod collect;
+mod floor;
 mod members;
 mod sessions;
 mod snapshots;

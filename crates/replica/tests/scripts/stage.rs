@@ -52,8 +52,14 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// A member of a new cluster, with an empty log and an empty state.
+    /// A member of a new cluster, with an empty log and an empty state. It has no floor, so its log holds only
+    /// the test's own commands.
     pub fn new(voters: &[u64], limits: Limits) -> Stage {
+        Stage::with_floor(voters, Limits { floor: 0, ..limits })
+    }
+
+    /// Like `new`, with the floor of `limits`.
+    pub fn with_floor(voters: &[u64], limits: Limits) -> Stage {
         let membership = Membership::of_voters(voters.iter().map(|id| NodeId(*id)));
         let image = LogImage {
             hard: HardState::default(),

@@ -5,14 +5,18 @@
 
 use raft::Index;
 use replica::{
-    AuthorityRecord, Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Stamp, TokenGrant, TokenId,
-    TokenRecord, TrustChange, Value, WallTime,
+    AuthorityRecord, Command, Condition, Etag, FLOOR, Key, LEVEL, Metadata, Operation, Stamp, TokenGrant,
+    TokenId, TokenRecord, TrustChange, Value, WallTime,
     state::{self, BucketChange, BucketRules, Lock, LockChange, PurgeCause, UploadChange, WhenFull},
 };
 
 use super::{
-    card::Hash, client_history::key_number, clients::PendingCall, plan::TICK, transactions::LOCK,
-    world::World,
+    card::Hash,
+    client_history::key_number,
+    clients::PendingCall,
+    plan::TICK,
+    transactions::LOCK,
+    world::{Phase, World},
 };
 use crate::{
     Rng,
@@ -165,7 +169,12 @@ impl World {
             }
         };
 
+        if self.must_raise_level() {
+            return (key, CallKind::RaiseLevel);
+        }
+
         // Each feature that the plan enables may replace the basic call.
+        let rng = &mut self.client_rng;
         let kind = if self.plan.tokens && rng.chance(TRUST_PERMILLE) {
             trust_call(rng, &self.model.tokens, self.now)
         } else {
@@ -182,6 +191,14 @@ impl World {
         let kind = if self.plan.transactions { self.transaction_call(kind) } else { kind };
 
         (if matches!(kind, CallKind::CompleteUpload { .. }) { UPLOAD_KEY } else { key }, kind)
+    }
+
+    /// Whether a client has to raise the feature level, because the leader may not do so by itself: it has no
+    /// floor, or the floor is below the newest level.
+    fn must_raise_level(&self) -> bool {
+        let is_due = self.events >= 2 * self.plan.old_events || self.phase != Phase::Safety;
+        let leader_raises = self.plan.old_events == 0 && self.model.level < FLOOR;
+        self.model.level < LEVEL && is_due && !leader_raises
     }
 
     /// Chooses a call that changes the bucket's rules, or does a leader's background work on the bucket. The
@@ -364,11 +381,11 @@ pub fn content(number: u64, bytes: usize) -> Vec<u8> {
     content
 }
 
-/// Returns `kind`, or an object call in its place. The first calls raise the feature level and create the
+/// Returns `kind`, or an object call in its place. Once the newest feature level is active, a call creates the
 /// bucket. From then on, some calls become upload steps, and many puts into the bucket become copies.
 fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &ExactlyOnce) -> CallKind {
     if model.level < LEVEL {
-        return CallKind::RaiseLevel;
+        return kind;
     }
     if !model.has_bucket {
         return CallKind::MakeBucket;

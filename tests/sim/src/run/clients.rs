@@ -132,7 +132,8 @@ impl World {
 
     fn begin_call(&mut self, client: usize) {
         let (key, kind) = self.next_call();
-        let is_object = self.model.level > 0 && self.client_rng.chance(OBJECT_PERMILLE);
+        let has_objects = self.model.level > 0 || self.plan.old_events == 0;
+        let is_object = has_objects && self.client_rng.chance(OBJECT_PERMILLE);
         if self.client_rng.chance(NEW_SESSION_PERMILLE) {
             self.clients[client].session = None;
         }

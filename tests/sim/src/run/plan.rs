@@ -18,6 +18,7 @@ const CARDS_PERMILLE: u64 = 250;
 const OBJECTS_PERMILLE: u64 = 400;
 const TRANSACTIONS_PERMILLE: u64 = 500;
 const TRASH_PERMILLE: u64 = 400;
+const OLD_LOG_PERMILLE: u64 = 400;
 
 /// The size, workload and faults of one run. Durations are in virtual time, of which `TICK` is one tick.
 #[derive(Clone, Debug)]
@@ -60,13 +61,15 @@ pub struct Plan {
     pub batching_permille: u64,
     /// A scenario with slow cards runs as well.
     pub cards: bool,
-    /// Clients raise the feature level, and then store values as HTTP clients do, and copy them.
+    /// Clients store values as HTTP clients do, and copy them.
     pub objects: bool,
-    /// Clients raise the feature level, and then make transactions and write keys that expire. Others compete
-    /// for a lock, or watch the keys.
+    /// Clients make transactions and write keys that expire. Others compete for a lock, or watch the keys.
     pub transactions: bool,
     /// With `objects`: clients give the bucket a trash, restore from it and purge it. Their commands have origins.
     pub trash: bool,
+    /// Boards that start before this many events have no floor, as in older versions, so the log begins at
+    /// feature level 0. If no later leader has raised the level after twice as many events, clients do.
+    pub old_events: u64,
 }
 
 /// The settings of a member, which may change at a restart.
@@ -127,6 +130,7 @@ impl Plan {
             objects: rng.chance(OBJECTS_PERMILLE),
             transactions: rng.chance(TRANSACTIONS_PERMILLE),
             trash: rng.chance(TRASH_PERMILLE),
+            old_events: if rng.chance(OLD_LOG_PERMILLE) { rng.between(300, 2_000) } else { 0 },
         }
     }
 

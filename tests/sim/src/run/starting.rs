@@ -6,7 +6,7 @@ use std::{
 };
 
 use raft::{Membership, planted};
-use replica::{Input, Replica, state::Applier};
+use replica::{FLOOR, Input, Limits, Replica, state::Applier};
 use storage::Started;
 
 use super::{
@@ -89,7 +89,8 @@ impl World {
 
         let config = host.settings.config(host.id, seed, boot);
         let blobs = Inventory::open(&mut host.card, &position, seed);
-        let opened = Replica::open(config, self.limits, image, position);
+        let floor = if self.events < self.plan.old_events { 0 } else { FLOOR };
+        let opened = Replica::open(config, Limits { floor, ..self.limits }, image, position);
         let mut replica = opened.map_err(|error| {
             Property::HonestDisks.broken(format!("{:?} does not start: {error}", host.id))
         })?;

@@ -26,10 +26,10 @@ pub const LOCK: &str = "gate";
 
 impl World {
     /// Sometimes replaces `kind` with a transaction or a lock call, or gives a put an expiry time. Until the
-    /// cluster has the newest feature level, returns the call that raises it.
+    /// cluster has the newest feature level, returns `kind`.
     pub(super) fn transaction_call(&mut self, kind: CallKind) -> CallKind {
         if self.model.level < LEVEL {
-            return CallKind::RaiseLevel;
+            return kind;
         }
 
         match (self.client_rng.index(20), kind) {

@@ -81,7 +81,7 @@ pub struct World {
     pub(super) fault_counts: FaultCounts,
     pub(super) checks: CheckCounts,
     pub(super) answers: AnswerCounts,
-    events: u64,
+    pub(super) events: u64,
     /// The number of events at which the next complete check is due.
     recount_at: u64,
     /// The number of committed entries whose durability a recount skips. It stays 0.
