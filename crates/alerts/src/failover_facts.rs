@@ -46,7 +46,7 @@ pub fn failover_problems(statuses: &Statuses) -> BTreeMap<FailoverProblemId, Str
     problems
 }
 
-/// Returns each board's name and its report on the shared address and name. Skips older nodes that have none.
+/// Returns each board's name and its report on the shared address and name.
 fn reports(statuses: &Statuses) -> impl Iterator<Item = (&str, &SharedEndpoint)> {
     statuses.values().filter_map(|status| Some((status.name.as_str(), status.shared.as_ref()?)))
 }

@@ -15,7 +15,7 @@ use std::{
 
 use node::{Member, Node, clock, peers::StatusPoller, requests::write, status};
 use raft::{Index, NodeId, RoleName};
-use replica::{Command, Operation, levels};
+use replica::{Command, Operation};
 use rules::health::{Condition, thresholds::SILENT};
 use tokio::{
     sync::Mutex,
@@ -153,7 +153,7 @@ impl Monitor {
     /// On the leader, writes the beginnings and ends of alerts to the log. After a failed write, the next
     /// check tries again.
     async fn record(&self, member: &Member, recorder: &mut IncidentRecorder) {
-        if !member.engine.status().settled_leader || self.node.features().level() < levels::INCIDENTS {
+        if !member.engine.status().settled_leader {
             return;
         }
 

@@ -83,10 +83,6 @@ impl From<Error> for FtpError {
             }
             Error::ConditionFalse(_) | Error::SourceChanged => return FtpError::changed(),
             Error::TooMany => return FtpError::new(451, "the cluster has the maximum number of buckets"),
-            Error::NeedsUpgrade(_) => {
-                let why = "not every node of the cluster has the version that this needs; upgrade them all";
-                return FtpError::new(451, why);
-            }
             Error::BucketNotEmpty => 550,
             Error::BucketFull | Error::TooLarge(_) => 552,
             Error::BucketName(_) => 553,

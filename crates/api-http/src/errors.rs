@@ -35,10 +35,6 @@ pub fn to_s3(error: Error) -> S3Error {
             EntityTooLarge,
             "the file is larger than its whole bucket; `rusty-kv bucket set NAME --max SIZE` raises the limit"
         ),
-        Error::NeedsUpgrade(_) => s3_error!(
-            ServiceUnavailable,
-            "not every node of the cluster has the version that this needs, or one is off; upgrade them all"
-        ),
         Error::UnexpectedOutcome => outcome_unknown(),
         Error::Node(error) => node_error(&error),
     }

@@ -28,7 +28,6 @@ use crate::{
         active_state::ActiveState,
         alerts::Alerts,
         damage::Damage,
-        feature_level::FeatureLevel,
         last_backup::LastBackup,
         last_used::PendingUses,
         leader_contact::{LastAppend, LeaderContact},
@@ -82,8 +81,8 @@ pub struct Node {
     /// State that is needed only until the node belongs to a cluster.
     pub(crate) unformed: FormationState,
     pub(crate) removal: Removal,
-    /// The cluster's active feature level, as far as this node knows.
-    pub(crate) features: FeatureLevel,
+    /// Held while the leader raises the feature level or admits a node.
+    pub(crate) level_lock: tokio::sync::Mutex<()>,
     /// The sessions and the connection to the leader that relayed writes reuse.
     pub(crate) relay: Relay,
     pub(crate) last_append: LastAppend,
@@ -148,7 +147,7 @@ impl Node {
             uses: PendingUses::default(),
             unformed: FormationState::default(),
             removal: Removal::default(),
-            features: FeatureLevel::default(),
+            level_lock: Default::default(),
             relay: Relay::default(),
             last_append: LastAppend::default(),
             timekeeper: Timekeeper::default(),
@@ -211,10 +210,6 @@ impl Node {
 
     pub fn counts(&self) -> &Arc<Counters> {
         &self.counts
-    }
-
-    pub fn features(&self) -> &FeatureLevel {
-        &self.features
     }
 
     pub fn alerts(&self) -> &Alerts {

@@ -138,6 +138,7 @@ impl RaftService {
             return Err(rejected(Reason::ProtocolVersion, message));
         }
         self.check_recipient(hello.to)?;
+        check_floor(&self.node, hello)?;
 
         if self.node.member().is_none() && self.node.tls.current().is_none() {
             let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
@@ -235,6 +236,7 @@ impl raft_server::Raft for RaftService {
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = listen(&node, from, frames) => result,
+                refusal = until_below_floor(&node, &hello) => Err(refusal.into()),
                 () = node.stopped() => Err(stopping().into()),
             };
             if let Err(status) = result {
@@ -348,16 +350,6 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(stream))
     }
 
-    async fn propose(&self, request: Request<wire::ProposeRequest>) -> Reply<wire::ProposeResponse> {
-        let caller = Caller::of(&request);
-        let request = request.into_inner();
-        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
-
-        let request =
-            wire::RelayRequest { command: request.command, answers: request.answers, ..Default::default() };
-        Ok(Response::new(wire::ProposeResponse { outcome: relayed::write(&self.node, request).await? }))
-    }
-
     async fn relay(&self, request: Request<Streaming<wire::RelayRequest>>) -> Reply<Self::RelayStream> {
         let caller = Caller::of(&request);
         let mut requests = request.into_inner();
@@ -452,6 +444,24 @@ impl RaftService {
             let has_applied = state::collect(&*node.state.get())? >= collect;
             Ok(has_applied && node.blobs.files.promise(&hash, collect)?.is_some())
         }
+    }
+}
+
+/// Fails if the sender of this hello is known to be below the floor of feature levels.
+fn check_floor(node: &Node, hello: &wire::peer_frame::Hello) -> Result<(), Error> {
+    let too_old = node.book.too_old(NodeId(hello.from), hello.boot_nonce);
+    too_old.map_or(Ok(()), |message| Err(rejected(Reason::ProtocolVersion, message)))
+}
+
+/// Returns once [`check_floor`] fails. A hello has no level, so this node may learn it only after the stream has
+/// opened.
+async fn until_below_floor(node: &Node, hello: &wire::peer_frame::Hello) -> Error {
+    let mut changes = node.book.changes();
+    loop {
+        if let Err(refusal) = check_floor(node, hello) {
+            return refusal;
+        }
+        changes.changed().await.expect("the node keeps its address book");
     }
 }
 

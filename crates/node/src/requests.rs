@@ -259,6 +259,11 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
         Failure::LevelInactive => {
             not_executed(Reason::Busy, "the cluster is still enabling this feature; try again")
         }
+        Failure::BelowFloor => not_executed(
+            Reason::LeaderChanged,
+            "the leader has not raised the cluster's feature level yet; try again, and if this lasts, upgrade and \
+             restart all boards",
+        ),
         Failure::Overwritten => {
             not_executed(Reason::LeaderChanged, "the leader changed and the write was dropped; try again")
         }

@@ -22,7 +22,9 @@ use crate::{
     convert::Identity,
     engine::EngineStatus,
     live_state::lost_blob::LostBlob,
-    membership::{board, changes::check_not_removed, newcomers::UPGRADE, pending::outside},
+    membership::{
+        board, changes::check_not_removed, features::usable_level, newcomers::UPGRADE, pending::outside,
+    },
     peers::{StatusPoller, shared_endpoint},
     security::caller::{Caller, ProvenIdentity},
 };
@@ -152,7 +154,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         log_bytes: node.disk.log_bytes(),
         leader_changes: node.counts.leader_changes.get(),
         disk_waits_ms: node.disk.waits_ms(),
-        feature_level: node.features.level(),
+        feature_level: node.member().map_or(0, |member| member.engine.status().level),
         full_in_s: node.disk.full_in_s(),
         backup_age_s: node.last_backup.age_s(),
         values_damaged: node.damage.values(),
@@ -323,7 +325,7 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
             "belongs to this cluster and is not, or no longer, a member".into()
         } else if other.promised.is_some() {
             "is forming a cluster".into()
-        } else if other.level < node.features.level() {
+        } else if other.level < usable_level(node) {
             format!("belongs to no cluster, and is too old for this one; {UPGRADE}")
         } else {
             "belongs to no cluster".into()

@@ -7,7 +7,7 @@ use node::{
     requests::{blocking, fate_unknown, patient_read_barrier},
 };
 use replica::{
-    Operation, WallTime, levels,
+    Operation, WallTime,
     state::{self, AccessChange, AccessKey, Credential, NewSecret, Rotation},
 };
 use tokio::time::Instant;
@@ -47,7 +47,6 @@ impl Store {
     /// is never accepted.
     pub async fn keyring(&self, from: IpAddr) -> Result<Keyring> {
         let keyring = self.local_keyring();
-        self.require_level(levels::OBJECTS).await?;
         patient_read_barrier(&self.node).await?;
         Ok(Keyring { remote: Some(from), has_passed_barrier: true, ..keyring })
     }
@@ -114,27 +113,22 @@ impl Keyring {
 impl Handle {
     pub async fn access_keys(&self) -> Result<Vec<AccessKey>> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::OBJECTS).await?;
         self.view(|view| Ok(state::access_keys(view.state)?)).await
     }
 
-    /// Returns all access keys, and their activity in the same order. The second list is empty below the
-    /// feature level that records uses.
+    /// Returns all access keys, and their activity in the same order.
     pub async fn access_keys_with_activity(&self) -> Result<(Vec<AccessKey>, Vec<KeyActivity>)> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::OBJECTS).await?;
 
         self.view(|view| {
             let keys = state::access_keys(view.state)?;
             let mut activity = Vec::new();
-            if state::level(view.state)? >= levels::USES {
-                for key in &keys {
-                    let last_use = state::last_use(view.state, &Credential::AccessKey(key.id.clone()))?;
-                    activity.push(KeyActivity {
-                        last_use,
-                        last_rotation: state::last_rotation(view.state, &key.id)?,
-                    });
-                }
+            for key in &keys {
+                let last_use = state::last_use(view.state, &Credential::AccessKey(key.id.clone()))?;
+                activity.push(KeyActivity {
+                    last_use,
+                    last_rotation: state::last_rotation(view.state, &key.id)?,
+                });
             }
             Ok((keys, activity))
         })

@@ -2,9 +2,9 @@
 //!
 //! Those calls bypass `Handle`: they check the permissions, and submit the commands to the engine themselves.
 
-use node::{Node, security::caller::Caller};
+use node::security::caller::Caller;
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime, levels,
+    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{Meta, Outcome, bucket_of},
 };
 
@@ -15,24 +15,21 @@ use crate::{
     media_probe::{with_exif_time, with_mtime},
     principal::Principal,
     truncation,
-    write::put_operation,
 };
 
-/// Builds the command that stores a small value, with the same headers as `Handle::set_file`. `written` is
-/// the time of the write, or `None` unless all members store metadata.
+/// Builds the command that stores a small value, with the same headers as `Handle::set_file`.
 pub fn set(
-    node: &Node,
     key: Key,
     value: Vec<u8>,
     condition: Condition,
     session: Option<Stamp>,
-    written: Option<WallTime>,
+    written: WallTime,
     mtime_ns: Option<i64>,
 ) -> Command {
-    let metadata =
-        written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
-    let metadata = metadata.map(|metadata| truncation::mark(metadata, rules::jpeg::lacks_end(&value)));
-    let operation = put_operation(key, Value::Inline(value), condition, metadata, None, false);
+    let metadata = with_exif_time(with_mtime(Metadata::written(written), mtime_ns), &value);
+    let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
+    let operation =
+        Operation::Store { key, value: Value::Inline(value), condition, metadata, in_bucket: false };
     Command { session, operation, origin: None }
 }
 
@@ -45,25 +42,15 @@ pub fn result(outcome: Outcome) -> Result<Option<Meta>> {
     write_result(outcome)
 }
 
-/// Adds the origin (who wrote, and when) to a command if a trash may record it. `at` is the time of the
-/// write, or `None` unless all members store metadata.
-pub fn with_origin(
-    node: &Node,
-    caller: &Caller,
-    key: &[u8],
-    at: Option<WallTime>,
-    command: Command,
-) -> Command {
-    let origin = match at {
-        Some(at) if bucket_of(key).is_some() && node.features().level() >= levels::TRASH => Some(Origin {
-            actor: caller.actor(),
-            // Only a change of a bucket's rules asks for an admin.
-            is_admin: false,
-            at,
-            media: node::media::of_operation(&command.operation),
-        }),
-        _ => None,
-    };
+/// Adds the origin (who wrote, and when) to a command if a trash may record it.
+pub fn with_origin(caller: &Caller, key: &[u8], at: WallTime, command: Command) -> Command {
+    let origin = bucket_of(key).map(|_| Origin {
+        actor: caller.actor(),
+        // Only a change of a bucket's rules asks for an admin.
+        is_admin: false,
+        at,
+        media: node::media::of_operation(&command.operation),
+    });
     Command { origin, ..command }
 }
 

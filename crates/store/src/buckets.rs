@@ -5,7 +5,7 @@ use node::{
     objects::{KEPT_BUCKET, bucket_name::check_bucket_name},
 };
 use replica::{
-    Operation, levels,
+    Operation,
     state::{Bucket, BucketChange, BucketRules},
 };
 
@@ -22,7 +22,6 @@ impl Handle {
         if !self.principal().is_limited_to_buckets() {
             self.principal().check_any(Access::Read)?;
         }
-        self.store.require_level(levels::OBJECTS).await?;
         self.view(|view| view.buckets()).await
     }
 

@@ -6,7 +6,7 @@
 
 use node::{clock::now, requests::fate_unknown};
 use replica::{
-    Operation, levels,
+    Operation,
     state::{
         self, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera, CameraChange,
     },
@@ -128,7 +128,6 @@ impl Handle {
     /// The cameras whose folders the principal may read.
     pub async fn cameras(&self) -> Result<Vec<CameraStatus>> {
         self.principal().check_any(Access::Read)?;
-        self.store.require_level(levels::CAMERAS).await?;
         self.view(|view| view.camera_statuses()).await
     }
 

@@ -57,8 +57,6 @@ impl Handle {
         self.check_bucket_owner(bucket)?;
         check_cors(&rules).map_err(|invalid| rejected(Reason::Malformed, invalid.to_string()))?;
 
-        // Skipping the write lets a deletion of the rules succeed even below the feature level of CORS, where
-        // no bucket has any.
         if self.cors(bucket).await? == rules {
             return Ok(false);
         }

@@ -46,9 +46,6 @@ pub enum Error {
     /// The value can never fit into its bucket.
     #[error(transparent)]
     TooLarge(node::Error),
-    /// Some member does not support the feature level that the operation needs.
-    #[error(transparent)]
-    NeedsUpgrade(node::Error),
     /// The write's stamp was used for another kind of write before.
     #[error("the outcome of the write is unknown")]
     UnexpectedOutcome,

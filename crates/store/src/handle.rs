@@ -12,15 +12,15 @@ use std::{
 };
 
 use node::{
-    Node,
+    Node, clock,
     media::{self, StoredValue},
-    membership::features::{is_active, needs_upgrade},
+    membership::features::require_level,
     objects::{self, ConfirmedBlob, Proposal},
     requests::{blocking, member, not_leader, patient_read_barrier, read_barrier},
     security::caller::Caller,
 };
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, levels,
+    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value,
     state::{Media, Outcome},
 };
 use tokio::{
@@ -30,7 +30,7 @@ use tokio::{
 
 use crate::{
     camera_picture::{CameraPicture, is_camera},
-    error::{Error, Result},
+    error::Result,
     lookups::LookupBatcher,
     principal::{Access, Principal},
     secrets::SecretVerifier,
@@ -81,14 +81,6 @@ impl Store {
     pub fn handle(&self, caller: Caller) -> Handle {
         let remote = caller.remote.map(|remote| remote.ip());
         Handle::new(self, Principal::Caller(caller), remote, Instant::now(), false)
-    }
-
-    /// Fails unless all members support this feature level. Older ones would crash on its log entries.
-    pub async fn require_level(&self, level: u32) -> Result<()> {
-        if is_active(&self.node, level).await? {
-            return Ok(());
-        }
-        Err(Error::NeedsUpgrade(needs_upgrade(&self.node, member(&self.node)?, level)))
     }
 }
 
@@ -157,26 +149,13 @@ impl Handle {
     }
 
     /// Chooses the route for a gRPC write. A client with a session [finds the leader](Handle::at_leader)
-    /// itself. The writes of other clients are relayed, if the leader supports that.
-    pub async fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
-        if stamp.is_some() || !self.may_relay().await {
-            return self.at_leader(stamp);
+    /// itself. The writes of other clients are relayed.
+    pub fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
+        if stamp.is_some() {
+            self.at_leader(stamp)
+        } else {
+            Handle { route: WriteRoute::Plain(deadline), ..self }
         }
-        Handle { route: WriteRoute::Plain(deadline), ..self }
-    }
-
-    /// Returns whether this node knows that the leader accepts relayed writes. That needs feature level 1,
-    /// which the first release lacks.
-    async fn may_relay(&self) -> bool {
-        let node = self.node();
-        if node.features().level() >= levels::OBJECTS {
-            return true;
-        }
-
-        // A follower that has just started may not know the level yet.
-        let leader = node.member().and_then(|member| member.engine.status().leader);
-        leader.is_some_and(|leader| leader != node.id())
-            && is_active(node, levels::OBJECTS).await.unwrap_or(false)
     }
 
     /// Lets a principal that may only add keys also replace, copy and delete `key`, while the key has
@@ -318,11 +297,10 @@ impl Handle {
         blob: Option<&mut ConfirmedBlob>,
     ) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
-        self.store.require_level(operation.spec().level).await?;
+        require_level(self.node(), operation.spec().level).await?;
 
-        let origin =
-            self.node().features().origin(self.principal.actor(), self.principal.check_admin().is_ok());
-        let origin = origin.map(|origin| Origin { media, ..origin });
+        let is_admin = self.principal.check_admin().is_ok();
+        let origin = Some(Origin { actor: self.principal.actor(), is_admin, at: clock::now(), media });
 
         let session = match self.route {
             WriteRoute::Direct(session) => session,
@@ -333,14 +311,12 @@ impl Handle {
         let camera_picture = CameraPicture::of(&command, |key| self.is_camera(key));
         let proposal = Proposal::new(command);
 
-        // Below this level, the leader accepts no relayed write of a value that expires.
-        let must_write_here = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
         let outcome = match self.route {
-            WriteRoute::Relayed if !must_write_here => objects::write_proposal(node, proposal, blob).await,
-            WriteRoute::Plain(deadline) if !must_write_here => {
+            WriteRoute::Relayed => objects::write_proposal(node, proposal, blob).await,
+            WriteRoute::Plain(deadline) => {
                 objects::write_for_plain_client(node, proposal, blob, deadline).await
             }
-            _ => objects::write_for_direct_client(node, proposal, blob).await,
+            WriteRoute::Direct(_) => objects::write_for_direct_client(node, proposal, blob).await,
         };
         self.expire_barrier();
 

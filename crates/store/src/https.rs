@@ -5,8 +5,6 @@ use std::time::Duration;
 use node::{requests::read_barrier, web_access::authority};
 use tokio::time::timeout;
 
-use replica::levels;
-
 use crate::{error::Result, handle::Handle};
 
 /// How long to wait for a quorum to confirm the root. This is well below a client's timeout for one attempt.
@@ -19,7 +17,6 @@ impl Handle {
     /// An unconfirmed root is returned too: it is not secret, and is needed to open the web page of a cluster
     /// that is in trouble.
     pub async fn https_root(&self) -> Result<(Vec<u8>, bool)> {
-        self.store.require_level(levels::OBJECTS).await?;
         let is_confirmed = matches!(timeout(CONFIRM_TIMEOUT, read_barrier(self.node())).await, Ok(Ok(())));
         Ok((authority::authority(self.node()).await?.root_der().to_vec(), is_confirmed))
     }
@@ -28,7 +25,6 @@ impl Handle {
     /// whether it did.
     pub async fn rotate_https(&self, old_root: &[u8]) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::HTTPS_ROTATION).await?;
         let change = authority::replacement(self.node(), old_root).await?;
         self.change_access(change).await
     }

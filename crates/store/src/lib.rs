@@ -73,7 +73,7 @@ pub use principal::{Access, Principal};
 pub use read::Object;
 pub use recently_trashed::RecentlyTrashed;
 pub use replica::{
-    Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime, levels,
+    Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime,
     state::{
         AccessKey, AccessRole, Bucket, BucketRules, Camera, Check, CorsRule, Head, HeadValue, Meta,
         PARTS_MAX, Part, Record, TransactionWrite, Trash, Upload as Multipart, WhenFull,

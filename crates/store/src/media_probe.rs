@@ -12,7 +12,7 @@ use node::{
     requests::blocking,
 };
 pub(crate) use replica::state::EXIF_TIME;
-use replica::{Key, Metadata, Value, levels};
+use replica::{Key, Metadata, Value};
 use rules::{media, video};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
@@ -26,19 +26,14 @@ const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =
 /// The headers that derive from a value's bytes. They are kept when a client replaces the headers.
 pub(crate) const CONTENT_HEADERS: [&str; 4] = [EXIF_TIME, RECORDING_TIME, VIDEO_TIME, SIGNATURE];
 
-/// Formats `taken` as the value of [`EXIF_TIME`]. Returns `None` without a time, or if the cluster does not
-/// store such times yet.
-pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Option<String> {
-    let taken = taken?;
-    if node.features().level() < levels::PICTURES {
-        return None;
-    }
-    taken.format(EXIF_FORMAT).ok()
+/// Formats `taken` as the value of [`EXIF_TIME`].
+pub(crate) fn exif_header(taken: Option<PrimitiveDateTime>) -> Option<String> {
+    taken?.format(EXIF_FORMAT).ok()
 }
 
 /// Sets the EXIF time in `metadata` from a value that is in memory.
-pub(crate) fn with_exif_time(node: &Node, mut metadata: Metadata, value: &[u8]) -> Metadata {
-    metadata.set_header(EXIF_TIME, exif_header(node, exif::taken(value)));
+pub(crate) fn with_exif_time(mut metadata: Metadata, value: &[u8]) -> Metadata {
+    metadata.set_header(EXIF_TIME, exif_header(exif::taken(value)));
     metadata
 }
 
@@ -97,12 +92,12 @@ impl ValuePrefix {
 impl ProbedMedia {
     /// Records the findings in the headers of `metadata`. The signature is recorded only if neither the key
     /// nor the content type identifies the file as a picture or a video.
-    pub fn mark(&self, node: &Node, key: &Key, mut metadata: Metadata) -> Metadata {
+    pub fn mark(&self, key: &Key, mut metadata: Metadata) -> Metadata {
         let is_declared_media =
             media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), metadata.header("content-type"))
                 .is_some();
 
-        metadata.set_header(EXIF_TIME, exif_header(node, self.exif_time));
+        metadata.set_header(EXIF_TIME, exif_header(self.exif_time));
         metadata.set_header(RECORDING_TIME, self.recording_time.clone());
         metadata.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
         let signature = if is_declared_media { None } else { self.signature };

@@ -6,7 +6,7 @@
 
 use proto::v1::Reason;
 use replica::{
-    Operation, levels,
+    Operation,
     state::{
         self, MirrorChange, MirrorPosition, MirrorProof, MirrorSettings, MirrorStatus, Revisions,
         WrittenFiles,
@@ -27,11 +27,6 @@ impl View<'_> {
         let mut mirrors = state::mirrors(self.state)?;
         mirrors.retain(|status| self.principal.may(Access::Read, &status.mirror.settings.prefix));
         Ok(mirrors)
-    }
-
-    /// Returns whether the cluster's feature level allows storing proofs.
-    pub fn keeps_mirror_proofs(self) -> Result<bool> {
-        Ok(state::level(self.state)? >= levels::MIRROR_PROOFS)
     }
 
     /// Returns one page of the files under `prefix` that were written in `revisions`, or `None` while the
@@ -86,7 +81,6 @@ impl Handle {
         position: Option<MirrorPosition>,
     ) -> Result<()> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::MIRROR_PROOFS).await?;
 
         let at = node::clock::now();
         self.change_mirror(MirrorChange::Prove { name, fingerprint, expected, proof, position, at })
@@ -113,7 +107,6 @@ impl Handle {
 
     async fn change_mirror(&self, change: MirrorChange) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::MIRRORS).await?;
         has_changed(self.commit(Operation::Mirror(change), None).await?)
     }
 }

@@ -84,8 +84,8 @@ impl Handle {
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
         has_changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
 
-        let value = exif_header(self.node(), part.probed.exif_time);
-        // The first part determines the value's EXIF time. Below feature level 6, both times are `None`.
+        let value = exif_header(part.probed.exif_time);
+        // The first part determines the value's EXIF time.
         if number == 1 && value.as_deref() != upload.metadata.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
             has_changed(self.commit(Operation::Upload(change), None).await?)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::{requests::member, watch::ChangeHistory};
 use replica::{
-    Key, Value, levels,
+    Key, Value,
     state::{self, BucketRules, Head, PARTS_MAX, Record},
 };
 use tokio::time::Instant;
@@ -85,7 +85,6 @@ impl Handle {
     pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<ChangeHistory>> {
         self.principal().check(Access::Read, prefix)?;
         member(self.node())?;
-        self.store.require_level(levels::WATCHES).await?;
         self.barrier().await?;
         Ok(self.node().changes())
     }

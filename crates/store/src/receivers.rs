@@ -2,7 +2,7 @@
 
 use node::requests::fate_unknown;
 use replica::{
-    Operation, levels,
+    Operation,
     state::{self, NotifyChange, Receiver, ReceiverSettings},
 };
 
@@ -11,16 +11,7 @@ use crate::{Error, Handle, Result, error::has_changed, now};
 impl Handle {
     pub async fn receivers(&self) -> Result<Vec<Receiver>> {
         self.principal().check_admin()?;
-        self.store.require_level(levels::RECEIVERS).await?;
         self.view(|view| Ok(state::receivers(view.state)?)).await
-    }
-
-    /// Whether receivers can be stored with the formats of Slack, Discord and Telegram.
-    pub async fn has_chat_formats(&self) -> Result<bool> {
-        match self.store.require_level(levels::CHAT_RECEIVERS).await {
-            Err(Error::NeedsUpgrade(_)) => Ok(false),
-            other => other.map(|()| true),
-        }
     }
 
     /// Adds a receiver, or changes the one that has this URL. Returns it, and whether it existed.

@@ -7,7 +7,7 @@
 use node::{auth::LOCAL_ID_MAX, media, retention::SizeLimit};
 use proto::v1::{Outcome, Reason};
 use replica::{
-    Actor, Condition, Key, Operation, Value, WallTime, levels,
+    Actor, Condition, Key, Operation, Value, WallTime,
     state::{self, Bucket, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry, Whereabouts},
 };
 use rules::TRASH_DEFAULT_S;
@@ -264,12 +264,10 @@ impl Handle {
         Ok(is_new)
     }
 
-    /// Turns on a new bucket's trash, if the feature level allows it. A failure is only logged: the bucket
+    /// Turns on a new bucket's trash. A failure is only logged: the bucket
     /// works without a trash, and `doctor` then suggests one.
     pub(crate) async fn enable_default_trash(&self, name: &str) {
-        if self.node().features().level() >= levels::TRASH
-            && let Err(error) = self.set_trash(name, TRASH_DEFAULT_S, true).await
-        {
+        if let Err(error) = self.set_trash(name, TRASH_DEFAULT_S, true).await {
             log::warn!(bucket = name, error:%; "a new bucket got no trash");
         }
     }
@@ -287,7 +285,6 @@ impl Handle {
     ) -> Result<Vec<RestoreOutcome>> {
         self.principal().check_any(Access::Change)?;
         self.principal().check_bucket(bucket)?;
-        self.store.require_level(levels::TRASH).await?;
 
         let name = bucket.to_owned();
         let ids = ids.to_vec();

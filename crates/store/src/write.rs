@@ -9,7 +9,7 @@ use node::{Node, clock::now, error::rejected, objects, retention::SizeLimit};
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
-    Condition, Key, Metadata, Operation, Value, levels,
+    Condition, Key, Metadata, Operation, Value,
     state::{self, Check, InvalidTransaction, Meta, Outcome, Transaction, TransactionWrite, Transfer},
 };
 
@@ -39,7 +39,7 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
 
-        let metadata = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
+        let metadata = with_exif_time(with_mtime(Metadata::written(now()), mtime_ns), &value);
         let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
 
         let size = value.len() as u64;
@@ -62,7 +62,7 @@ impl Handle {
         let received = &uploaded.received;
         let metadata =
             truncation::mark(Metadata { etag: received.etag(), ..metadata }, uploaded.lacks_jpeg_end);
-        let metadata = uploaded.probed.mark(self.node(), &key, metadata);
+        let metadata = uploaded.probed.mark(&key, metadata);
 
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, metadata, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
@@ -137,8 +137,7 @@ impl Handle {
         SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
-            || self.stores_metadata()
-                && self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
+            || self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
         if is_in_bucket {
             let key = from.clone();
             let copied_bytes = self
@@ -192,8 +191,8 @@ impl Handle {
     }
 
     /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. The value
-    /// keeps its headers, its age and its order of arrival. Returns `None`, without writing, if the keys or
-    /// the feature level do not allow such a move.
+    /// keeps its headers, its age and its order of arrival. Returns `None`, without writing, unless the keys
+    /// differ and are in one bucket.
     ///
     /// The entry is proposed even if the source is gone, so that a retry gets the outcome of the first
     /// attempt.
@@ -215,8 +214,7 @@ impl Handle {
         let source_key = from.clone();
         let key = to.clone();
         let lookup = self.view(move |view| {
-            let may_move =
-                state::level(view.state)? >= levels::MOVES && state::has_bucket(view.state, key.as_bytes())?;
+            let may_move = state::has_bucket(view.state, key.as_bytes())?;
             // Read the value now, to fail if it is damaged. Apply needs it, so an entry for a value that no
             // board has intact would block all boards.
             Ok(may_move.then(|| state::get(view.state, &source_key)).transpose()?)
@@ -249,9 +247,7 @@ impl Handle {
             return Ok((meta, true));
         }
 
-        if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes())
-            && self.node().features().level() >= levels::MOVES
-        {
+        if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes()) {
             metadata.written = now();
         }
         Ok((self.copy(source, to, condition, metadata).await?, false))
@@ -271,7 +267,6 @@ impl Handle {
         writes.iter().try_for_each(|(key, _)| self.principal().check(Access::Change, key.as_bytes()))?;
         conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
         self.check_leader()?;
-        self.store.require_level(levels::TRANSACTIONS).await?;
 
         let sizes = bytes_by_bucket(&writes);
         let transaction =
@@ -293,13 +288,7 @@ impl Handle {
         }
     }
 
-    /// Returns whether all members store times and headers with values. A request with an access key proves
-    /// that they do, because access keys need the same feature level.
-    fn stores_metadata(&self) -> bool {
-        self.principal().is_limited_to_buckets() || self.node().features().level() >= levels::OBJECTS
-    }
-
-    /// Builds the operation that stores a value. Drops `metadata` unless all members can store it.
+    /// Builds the operation that stores a value. With an access key, it fails unless the key's bucket exists.
     fn put_operation(
         &self,
         key: Key,
@@ -308,8 +297,11 @@ impl Handle {
         metadata: Metadata,
         expires: Option<u64>,
     ) -> Operation {
-        let metadata = self.stores_metadata().then_some(metadata);
-        put_operation(key, value, condition, metadata, expires, self.principal().is_limited_to_buckets())
+        let in_bucket = self.principal().is_limited_to_buckets();
+        match expires {
+            Some(expires) => Operation::StoreUntil { key, value, condition, metadata, expires },
+            None => Operation::Store { key, value, condition, metadata, in_bucket },
+        }
     }
 }
 
@@ -319,23 +311,6 @@ pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
     match SizeLimit::check_copy(node, key, size).await {
         Err(error) if error.reason() == Reason::ValueSize => Error::TooLarge(error),
         _ => Error::BucketFull,
-    }
-}
-
-/// Chooses the operation that stores a value with these attributes. `metadata` needs feature level 1, and
-/// together with `expires` level 3. `in_bucket` makes a `Store` fail unless the key's bucket exists.
-pub(crate) fn put_operation(
-    key: Key,
-    value: Value,
-    condition: Condition,
-    metadata: Option<Metadata>,
-    expires: Option<u64>,
-    in_bucket: bool,
-) -> Operation {
-    match (metadata, expires) {
-        (Some(metadata), Some(expires)) => Operation::StoreUntil { key, value, condition, metadata, expires },
-        (Some(metadata), None) => Operation::Store { key, value, condition, metadata, in_bucket },
-        (None, expires) => Operation::Put { key, value, condition, expires },
     }
 }
 
@@ -359,25 +334,4 @@ fn invalid_transaction(invalid: InvalidTransaction) -> Error {
         }
     };
     rejected(reason, invalid.to_string()).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn expiring_value_keeps_its_headers() {
-        let known = Metadata { headers: vec![("x-amz-meta-a".into(), "b".into())], ..Metadata::default() };
-        for (given, expires) in [(Some(known.clone()), Some(9)), (Some(known), None), (None, Some(9))] {
-            let key = Key::new("gate/code").unwrap();
-            let value = Value::Inline(b"4711".to_vec());
-            let found = match put_operation(key, value, Condition::Always, given.clone(), expires, false) {
-                Operation::StoreUntil { metadata, expires, .. } => (Some(metadata), Some(expires)),
-                Operation::Store { metadata, .. } => (Some(metadata), None),
-                Operation::Put { expires, .. } => (None, expires),
-                other => panic!("{other:?}"),
-            };
-            assert_eq!(found, (given, expires));
-        }
-    }
 }

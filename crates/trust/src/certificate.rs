@@ -18,8 +18,6 @@ pub const NODE_LIFE_S: u64 = 100 * 365 * 86_400;
 /// Lifetime of the certificate of a login that the cluster records, and so can revoke. It must not depend on a
 /// renewal, because an exported login or one on a read-only card never keeps a new certificate.
 pub const RECORDED_CLIENT_LIFE_S: u64 = NODE_LIFE_S;
-/// Lifetime of a client's certificate in a cluster that cannot revoke logins yet.
-pub const CLIENT_LIFE_S: u64 = 365 * 86_400;
 /// Longest certificate that is read. The longest one that an authority signs, for a client with the longest
 /// prefix, is less than a third of this.
 pub const CERTIFICATE_MAX_BYTES: usize = 4 << 10;

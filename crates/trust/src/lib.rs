@@ -47,8 +47,7 @@ mod web;
 
 pub use authority::{AUTHORITIES_MAX, Authority, CLUSTER_NAME_MAX_BYTES, hash_of};
 pub use certificate::{
-    CERTIFICATE_MAX_BYTES, CLIENT_LIFE_S, NODE_LIFE_S, RECORDED_CLIENT_LIFE_S, expires, issued, subject_of,
-    to_pem,
+    CERTIFICATE_MAX_BYTES, NODE_LIFE_S, RECORDED_CLIENT_LIFE_S, expires, issued, subject_of, to_pem,
 };
 pub use ciphers::crypto_provider;
 pub use client_config::client_config;

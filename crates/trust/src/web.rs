@@ -93,17 +93,6 @@ impl WebAuthority {
         WebAuthority::from_der(&[&intermediate.der()[..], &root.der()[..]].concat(), key.key_der())
     }
 
-    /// Creates a legacy authority: a root that has the constraints and signs the nodes' certificates itself.
-    /// Version 0.2 can load no other kind.
-    pub fn make_legacy(cluster_name: &str, now: UnixSecs) -> Result<WebAuthority, Error> {
-        let key = KeyPair::make()?;
-        let mut params = authority_params("rusty-kv https", cluster_name, 0, now)?;
-        let mut constraints = name_constraints();
-        constraints.set_criticality(true);
-        params.custom_extensions.push(constraints);
-        WebAuthority::from_der(params.self_signed(key.inner()).map_err(no_randomness)?.der(), key.key_der())
-    }
-
     /// Loads an existing authority of either kind from [`chain_der`](Self::chain_der) and its key.
     pub fn from_der(chain_der: &[u8], key_pkcs8_der: &[u8]) -> Result<WebAuthority, Error> {
         Error::check_size("authority", chain_der.len(), CERTIFICATE_MAX_BYTES)?;
@@ -252,7 +241,8 @@ impl ResolvesServerCert for Certificates {
     }
 }
 
-/// Whether this root is of the kind that [`WebAuthority::make_legacy`] creates.
+/// Whether this root is a *legacy* one, from version 0.2: it has the constraints, and signs the nodes'
+/// certificates itself.
 pub fn is_legacy_web_root(root_der: &[u8]) -> bool {
     parse_x509_certificate(root_der).is_ok_and(|(_, root)| matches!(root.name_constraints(), Ok(Some(_))))
 }
@@ -375,6 +365,16 @@ mod tests {
     const NOW: UnixSecs = UnixSecs(1_800_000_000);
 
     /// Creates an authority, and reloads it from its stored form.
+    /// An authority as version 0.2 made it.
+    fn legacy_authority() -> WebAuthority {
+        let key = KeyPair::make().unwrap();
+        let mut params = authority_params("rusty-kv https", "garden", 0, NOW).unwrap();
+        let mut constraints = name_constraints();
+        constraints.set_criticality(true);
+        params.custom_extensions.push(constraints);
+        WebAuthority::from_der(params.self_signed(key.inner()).unwrap().der(), key.key_der()).unwrap()
+    }
+
     fn authority() -> WebAuthority {
         let original = WebAuthority::make("garden", NOW).unwrap();
         WebAuthority::from_der(original.chain_der(), original.key_der()).unwrap()
@@ -483,7 +483,7 @@ mod tests {
         assert_eq!((last.oid.to_id_string().as_str(), last.critical), ("2.5.29.30", false));
         assert_eq!(root, authority.root_der());
         assert!(!is_legacy_web_root(root));
-        assert!(is_legacy_web_root(WebAuthority::make_legacy("garden", NOW).unwrap().root_der()));
+        assert!(is_legacy_web_root(legacy_authority().root_der()));
     }
 
     #[test]
@@ -541,7 +541,7 @@ mod tests {
 
     #[test]
     fn both_kinds_serve_old_and_new_clients() {
-        for authority in [authority(), WebAuthority::make_legacy("garden", NOW).unwrap()] {
+        for authority in [authority(), legacy_authority()] {
             for version in [&TLS12, &TLS13] {
                 for name in ["pi1.local", "192.168.1.7"] {
                     let client = connect(&authority, name, version, |_| {});

@@ -1,8 +1,7 @@
 //! Converts the details of outgoing errors to the form that the caller understands; see `proto::details`.
 //!
-//! The bare form is for clients and nodes of the first release, and for programs that were written against
-//! that release with the same gRPC library. Their user agent names the library, but not rusty-kv. All others
-//! get the standard form.
+//! The bare form is for programs that use tonic directly, to which `error.proto` promises it. Their user agent
+//! names that library, but not rusty-kv. All others get the standard form.
 //!
 //! An error is in the headers of a response, or in its trailers if data was sent before.
 
@@ -24,7 +23,7 @@ use tonic::{
 use super::OpenStream;
 
 const DETAILS_HEADER: &str = "grpc-status-details-bin";
-/// How the gRPC library of the first release names itself in a user agent.
+/// How tonic names itself in a user agent.
 const TONIC_PRODUCT: &[u8] = b"tonic/";
 
 /// How the details of an error are encoded.

@@ -57,12 +57,7 @@ pub async fn rotate_key(
 
     let (_, secret) = random_credentials(key.allow_http)?;
     let result = store.rotate_access_key(key.id, secret, request.rotations, request.request_id).await;
-    let rotated = result.map_err(|error| match error {
-        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
-        // of an old node's "unimplemented".
-        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
-        other => api_error(other),
-    })?;
+    let rotated = result.map_err(api_error)?;
     let Some(rotated) = rotated else {
         let message = "somebody else has just rotated or revoked this access key; see `rusty-kv key list`";
         return Err(rejected(Reason::Changed, message));

@@ -12,7 +12,6 @@ use node::{
     convert::hash_of,
     error::{rejected, stopping},
     local_blobs::CHUNK_BYTES,
-    membership::features::require_level,
     net::stream::{Reply, ResponseStream, response_stream_for},
     objects::{self, IncomingValue},
     requests::{fate_unknown, try_permit},
@@ -21,7 +20,7 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
-    Operation, Value, levels,
+    Operation, Value,
     state::{AccessKey, AccessRole, LockChange, LockOutcome, Outcome},
 };
 use tokio::task::JoinSet;
@@ -36,11 +35,6 @@ pub const VALUES_MAX: usize = 16;
 const RECORDS_MAX: usize = 64;
 
 impl Services {
-    async fn require_admin_and_backup_level<T>(&self, request: &Request<T>) -> Result<(), Error> {
-        Caller::of(request).may(Role::Admin, None)?;
-        require_level(&self.node, levels::BACKUPS).await
-    }
-
     /// Receives the header and the chunks of a large value, and restores its key.
     async fn receive_value(
         &self,
@@ -90,7 +84,7 @@ impl backup_server::Backup for Services {
     type ReadValueStream = ResponseStream<wire::ReadValueResponse>;
 
     async fn freeze(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStream> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(backup::freeze(&self.node, &self.backup_snapshots).await?))
     }
 
@@ -102,7 +96,6 @@ impl backup_server::Backup for Services {
     }
 
     async fn read_keys(&self, request: Request<wire::ReadKeysRequest>) -> Reply<wire::ReadKeysResponse> {
-        // Reading a snapshot needs no check of the feature level, which may wait for a quorum.
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadKeysRequest { moment, prefix, after } = request.into_inner();
         let records = backup::read_keys(&self.backup_snapshots, moment, prefix, after).await?;
@@ -130,7 +123,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::CompleteBackupRequest>,
     ) -> Reply<wire::CompleteBackupResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let wire::CompleteBackupRequest { revision, keys, bytes } = request.into_inner();
         backup::complete(&self.node, revision, keys, bytes).await?;
         Ok(Response::new(wire::CompleteBackupResponse {}))
@@ -140,16 +133,16 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::ReportProtectedRequest>,
     ) -> Reply<wire::ReportProtectedResponse> {
-        self.require_admin_and_backup_level(&request).await?;
-        let recorded = backup::report_protected(&self.node, request.into_inner()).await?;
-        Ok(Response::new(wire::ReportProtectedResponse { recorded }))
+        Caller::of(&request).may(Role::Admin, None)?;
+        backup::report_protected(&self.node, request.into_inner()).await?;
+        Ok(Response::new(wire::ReportProtectedResponse { recorded: true }))
     }
 
     async fn restore_keys(
         &self,
         request: Request<wire::RestoreKeysRequest>,
     ) -> Reply<wire::RestoreKeysResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let wire::RestoreKeysRequest { records, expiry_time, overwrite } = request.into_inner();
         if records.len() > RECORDS_MAX {
             let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
@@ -180,7 +173,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<Streaming<wire::RestoreValueRequest>>,
     ) -> Reply<wire::RestoreValueResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let call = UploadCall::of(&request)?;
         let from = Caller::of(&request).remote.map(|remote| remote.ip());
         self.uploads.run(call, |progress| self.receive_value(from, request.into_inner(), progress)).await
@@ -190,7 +183,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RestoreAccessKeysRequest>,
     ) -> Reply<wire::RestoreAccessKeysResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let mut results = Vec::new();
         for key in request.into_inner().keys {
             results.push(restore_access_key(&self.node, access_key_from_wire(key)?).await?.into());
@@ -202,7 +195,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RestoreCorsRequest>,
     ) -> Reply<wire::RestoreCorsResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let store = self.handle(&request);
         let wire::RestoreCorsRequest { cors, overwrite } = request.into_inner();
         let wire::BucketCors { bucket, rules } = cors.unwrap_or_default();
@@ -230,9 +223,8 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RaiseFenceRequest>,
     ) -> Reply<wire::RaiseFenceResponse> {
-        self.require_admin_and_backup_level(&request).await?;
+        Caller::of(&request).may(Role::Admin, None)?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
-        require_level(&self.node, raise.spec().level).await?;
 
         match objects::write(&self.node, raise, None).await? {
             Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),

@@ -5,7 +5,7 @@
 use node::{
     Error,
     convert::{bucket_to_wire, camera_to_wire, time_from_wire, time_to_wire},
-    error::{malformed, not_executed, rejected},
+    error::{malformed, rejected},
     net::stream::Reply,
     peers::{public_address, public_host},
 };
@@ -130,9 +130,6 @@ fn status_to_wire(
 /// Like `convert::api_error`, with the errors that are specific to cameras.
 fn camera_error(error: store::Error) -> Error {
     match error {
-        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
-        // of an old node's "unimplemented".
-        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(
                 "the cluster has its maximum of {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys or \

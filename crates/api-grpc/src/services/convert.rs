@@ -77,7 +77,6 @@ pub fn write_result(
             error @ (store::Error::Denied(_)
             | store::Error::BucketFull
             | store::Error::TooLarge(_)
-            | store::Error::NeedsUpgrade(_)
             | store::Error::Node(_)),
         ) => return Err(api_error(error)),
         // The stamp was used for another kind of write before, so its outcome says nothing about this one.
@@ -96,9 +95,7 @@ pub fn api_error(error: store::Error) -> Error {
         store::Error::Denied(message) => forbidden(message),
         store::Error::BucketFull => bucket_full(),
         store::Error::KeptBucket => malformed(error),
-        store::Error::TooLarge(error) | store::Error::NeedsUpgrade(error) | store::Error::Node(error) => {
-            error
-        }
+        store::Error::TooLarge(error) | store::Error::Node(error) => error,
         _ => fate_unknown(),
     }
 }

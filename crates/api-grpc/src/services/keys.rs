@@ -20,7 +20,7 @@ impl keys_server::Keys for Services {
 
     async fn transact(&self, request: Request<wire::TransactRequest>) -> Reply<wire::TransactResponse> {
         let stamp = node::convert::stamp(request.get_ref().session);
-        let store = self.handle(&request).for_call(stamp, deadline_of(&request)).await;
+        let store = self.handle(&request).for_call(stamp, deadline_of(&request));
         super::transact::transact(store, request.into_inner()).await
     }
 }

@@ -42,7 +42,7 @@ impl kv_server::Kv for Services {
         let mtime_ns = request.get_ref().mtime_ns;
         let (WriteTarget { key, condition, session }, value) = convert::parse_set(request.into_inner())?;
 
-        let store = store.for_call(session, deadline).await;
+        let store = store.for_call(session, deadline);
         let outcome = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
         let (result, meta) = outcome.map_err(|error| record_refusal(&store, key.as_bytes(), error))?;
         Ok(Response::new(wire::SetResponse { result, meta }))
@@ -62,7 +62,7 @@ impl kv_server::Kv for Services {
         let WriteTarget { key, condition, session } = convert::parse_delete(request.into_inner())?;
 
         let (result, meta) =
-            convert::write_result(store.for_call(session, deadline).await.delete(key, condition).await)?;
+            convert::write_result(store.for_call(session, deadline).delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 
@@ -127,7 +127,7 @@ impl kv_server::Kv for Services {
 
     /// Copies a value to another key. The copy has the headers of its source, but its own write time.
     ///
-    /// With `is_move`, a move within one bucket is a single write, if the feature level allows that. Any
+    /// With `is_move`, a move within one bucket is a single write. Any
     /// other move only copies, and `moved: false` tells the client to delete the source itself.
     async fn copy(&self, request: Request<wire::CopyRequest>) -> Reply<wire::CopyResponse> {
         let store = self.handle(&request);
@@ -136,7 +136,7 @@ impl kv_server::Kv for Services {
         let from = convert::parse_key(&request.from).map_err(|error| error.in_field("from"))?;
         let to = convert::parse_key(&request.to).map_err(|error| error.in_field("to"))?;
         let condition = node::convert::condition(request.condition).map_err(malformed)?;
-        let store = store.for_call(node::convert::stamp(request.session), deadline).await;
+        let store = store.for_call(node::convert::stamp(request.session), deadline);
 
         let mut revision = request.revision;
         // Revision 0 means the current one. A missing source is reported only below, so that a repeated move
@@ -220,7 +220,7 @@ async fn receive_upload(
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let WriteTarget { key, condition, session } =
         WriteTarget::parse(&header.key, header.condition, header.session)?;
-    let store = store.for_call(session, deadline).await;
+    let store = store.for_call(session, deadline);
 
     let upload_error = |error| record_refusal(&store, &header.key, api_error(error));
     let mut upload = store.upload(&key, header.size).await.map_err(upload_error)?;

@@ -10,15 +10,11 @@ use node::{
     Error, clock,
     error::malformed,
     locks::{self, AcquireResult},
-    membership::features::require_level,
     net::stream::Reply,
     security::caller::Caller,
 };
 use proto::v1::{self as wire, locks_server};
-use replica::{
-    levels,
-    state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock},
-};
+use replica::state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock};
 use tonic::{Request, Response};
 use trust::Role;
 
@@ -43,8 +39,7 @@ impl Services {
                 name.len()
             )));
         }
-        caller.may(Role::Write, Some(name.as_bytes()))?;
-        require_level(&self.node, levels::LOCKS).await
+        caller.may(Role::Write, Some(name.as_bytes()))
     }
 }
 
@@ -84,7 +79,6 @@ impl locks_server::Locks for Services {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
         let after = request.into_inner().after;
-        require_level(&self.node, levels::LOCKS).await?;
 
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();

@@ -7,7 +7,7 @@
 use node::{
     Error,
     convert::time_to_wire,
-    error::{malformed, not_executed, rejected},
+    error::{malformed, rejected},
     net::stream::Reply,
 };
 use proto::v1::{self as wire, Reason, mirrors_server};
@@ -29,9 +29,8 @@ impl mirrors_server::Mirrors for Services {
         request: Request<wire::ListMirrorsRequest>,
     ) -> Reply<wire::ListMirrorsResponse> {
         let store = self.handle(&request);
-        let listing = store.view(|view| Ok((view.mirrors()?, view.keeps_mirror_proofs()?)));
-        let (mirrors, has_proofs) = listing.await.map_err(mirror_error)?;
-        let mirrors = mirrors.into_iter().map(|status| mirror_to_wire(status, has_proofs)).collect();
+        let mirrors = store.view(|view| view.mirrors()).await.map_err(mirror_error)?;
+        let mirrors = mirrors.into_iter().map(mirror_to_wire).collect();
         Ok(Response::new(wire::ListMirrorsResponse { mirrors }))
     }
 
@@ -189,8 +188,7 @@ fn revisions_to_wire((after, through): Revisions) -> wire::Revisions {
     wire::Revisions { after, through }
 }
 
-/// Converts a mirror's status. `with_proof` is false below the feature level that stores proofs.
-fn mirror_to_wire(status: MirrorStatus, with_proof: bool) -> wire::Mirror {
+fn mirror_to_wire(status: MirrorStatus) -> wire::Mirror {
     let behind_s = status.behind_s(store::now());
     let mirror = status.mirror;
     let MirrorSettings { name, prefix, remote, fingerprint, alert_after_s } = mirror.settings;
@@ -208,14 +206,13 @@ fn mirror_to_wire(status: MirrorStatus, with_proof: bool) -> wire::Mirror {
         worker: status.worker.unwrap_or_default(),
         behind_s,
         missed: mirror.missed,
-        proof: with_proof.then(|| proof_to_wire(mirror.proof)),
+        proof: Some(proof_to_wire(mirror.proof)),
     }
 }
 
 /// Like `convert::api_error`, with the errors that are specific to mirrors.
 fn mirror_error(error: store::Error) -> Error {
     match error {
-        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::NoBucket(_) => malformed(
             "a mirror copies a bucket or a folder in one, and there is no such bucket; `rusty-kv bucket list` shows all",
         ),

@@ -7,7 +7,7 @@ use alerts::notify::{AFTER_DEFAULT_S, check_url, format_for, send_test};
 use node::{
     Error,
     convert::receivers::{format_from_wire, to_wire},
-    error::{malformed, not_executed, rejected},
+    error::{malformed, rejected},
     net::stream::Reply,
     requests::try_permit,
 };
@@ -36,15 +36,8 @@ impl notifications_server::Notifications for Services {
         let receivers = store.receivers().await.map_err(receiver_error)?;
         let existing =
             receivers.into_iter().map(|receiver| receiver.settings).find(|settings| settings.url == url);
-        let mut settings = merge_settings(url, format, after_s, existing.as_ref())?;
+        let settings = merge_settings(url, format, after_s, existing.as_ref())?;
         check_url(&settings.url, settings.format).map_err(malformed)?;
-
-        // Older nodes cannot store the chat formats. If the URL implies the format, store JSON instead: newer
-        // nodes still send in the implied format.
-        let is_implied = settings.format == format_for(&settings.url, ReceiverFormat::Json);
-        if is_implied && !store.has_chat_formats().await.map_err(receiver_error)? {
-            settings.format = ReceiverFormat::Json;
-        }
 
         let (receiver, existed) = store.add_receiver(settings).await.map_err(receiver_error)?;
         Ok(Response::new(wire::AddReceiverResponse { receiver: Some(to_wire(receiver)), existed }))
@@ -117,9 +110,6 @@ fn merge_settings(
 /// Like `convert::api_error`, with the errors that are specific to receivers.
 fn receiver_error(error: store::Error) -> Error {
     match error {
-        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
-        // of an old node's "unimplemented".
-        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(
                 "the cluster has its maximum of {RECEIVERS_MAX} receivers; `rusty-kv notify remove` removes one"

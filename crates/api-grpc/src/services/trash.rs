@@ -6,7 +6,7 @@
 use node::{
     Error,
     convert::{rules_to_wire, time_to_wire},
-    error::{malformed, not_executed, rejected},
+    error::{malformed, rejected},
     net::stream::Reply,
 };
 use proto::v1::{self as wire, Reason, trash_server};
@@ -138,7 +138,6 @@ fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
 /// Like `convert::api_error`, with the errors that are specific to trashes.
 fn trash_error(error: store::Error) -> Error {
     match error {
-        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::NoBucket(_) => malformed("there is no such bucket; `rusty-kv bucket list` shows all"),
         store::Error::TooMany => rejected(
             Reason::Overloaded,

@@ -71,7 +71,7 @@ impl HttpServer {
             return Ok(response);
         }
 
-        self.check_serving().await?;
+        self.check_serving()?;
         let is_state = is_read && request.uri.path() == "/-/state";
         let is_login = !is_read && request.uri.path() == "/-/login";
 

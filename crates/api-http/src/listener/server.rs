@@ -173,7 +173,7 @@ impl HttpServer {
 
     /// Checks that this node can serve, and returns the access keys after a read barrier.
     async fn keyring(&self, client: ClientConnection) -> Result<Keyring, S3Error> {
-        self.check_serving().await?;
+        self.check_serving()?;
         self.store.keyring(client.from).await.map_err(to_s3)
     }
 
@@ -200,7 +200,7 @@ impl HttpServer {
             Some(form) => form.store(&self.keyring(client).await?, uploader).await,
             None if is_foreign => Err(cross_origin_error()),
             None => {
-                self.check_serving().await?;
+                self.check_serving()?;
                 Ok(refusal(unauthenticated(client, &self.require_access_keys(client).await?), false))
             }
         }
@@ -242,7 +242,7 @@ impl HttpServer {
             return Ok(self.page_call(client, password, request).await);
         }
 
-        self.check_serving().await?;
+        self.check_serving()?;
         if path == "/" && is_read {
             self.require_access_keys(client).await?;
             return Ok(text_response(StatusCode::OK, WELCOME));
@@ -268,7 +268,7 @@ impl HttpServer {
     /// Serves the root certificate for https. It needs no login, because a device must have it before it can
     /// log in safely.
     async fn root_certificate(&self) -> Result<Response<Body>, S3Error> {
-        self.check_serving().await?;
+        self.check_serving()?;
         let root = authority(self.store.node()).await.map_err(|error| to_s3(error.into()))?.root_pem();
 
         let mut response = Response::new(Body::from(root));
@@ -282,12 +282,12 @@ impl HttpServer {
         Ok(response)
     }
 
-    /// Fails unless this node is a member of a cluster whose feature level supports objects.
-    pub(super) async fn check_serving(&self) -> Result<(), S3Error> {
+    /// Fails unless this node is a member of a cluster.
+    pub(super) fn check_serving(&self) -> Result<(), S3Error> {
         if self.store.node().member().is_none() {
             return Err(s3_error!(ServiceUnavailable, "this node is starting, or belongs to no cluster yet"));
         }
-        self.store.require_level(store::levels::OBJECTS).await.map_err(to_s3)
+        Ok(())
     }
 
     /// Returns all access keys, possibly stale. Fails if the cluster has none.

@@ -123,9 +123,6 @@ struct DayPage {
     /// Whether `folders` was cut short. `/-/folder` lists them all.
     has_more_folders: bool,
     is_indexing: bool,
-    /// Always false; pages of older versions read these two.
-    is_mixed: bool,
-    has_others: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     wrong_clock: Option<WrongClock>,
     next: Option<String>,
@@ -238,8 +235,6 @@ struct FileResponse {
     has_day: bool,
     /// The file's time, which identifies that day.
     day: Option<DisplayTime>,
-    /// Always `None`; pages of older versions read it.
-    form: Option<String>,
     earlier: Option<GalleryFile>,
     later: Option<GalleryFile>,
     /// The longest time that the bucket's trash would keep the file; 0 if there is no trash.
@@ -270,7 +265,7 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
 
         let bucket = view.bucket(key.split('/').next().unwrap_or_default())?;
         let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
-        Ok(FileResponse { day: file.time, file, folder: album, has_day, form: None, earlier, later, trash_s })
+        Ok(FileResponse { day: file.time, file, folder: album, has_day, earlier, later, trash_s })
     });
     Ok(json(&response.await?))
 }
@@ -321,7 +316,6 @@ fn folder_name(params: &Params<'_>) -> Result<String, PageError> {
 /// Returns how far the viewer's clock is ahead of UTC. The page sends that in minutes, as `ahead`.
 fn utc_offset_s(params: &Params<'_>) -> Result<i64, PageError> {
     match &params.text("ahead")?[..] {
-        // A page that has been open since before an upgrade of this node.
         "" => Ok(0),
         minutes => {
             minutes.parse::<i16>().map(|minutes| i64::from(minutes) * 60).map_err(|_| PageError::wrong())

@@ -68,7 +68,6 @@ pub struct NewKey {
 /// the file is kept already, returns the existing copy's key.
 pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageError> {
     let key = &params.text("key")?;
-    // A page that has been open since before an upgrade names no revision.
     let shown_revision = params.numbers("revision")?.pop();
 
     store.principal().check(Access::Read, key.as_bytes())?;

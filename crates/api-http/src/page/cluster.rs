@@ -17,12 +17,6 @@ pub struct ClusterSummary {
     #[serde(rename = "room")]
     space: LeastSpace,
     alerts: Vec<ShownAlert>,
-    // The rest is for a page that was loaded before an upgrade, and is still open.
-    unchanged_s: u64,
-    is_short: bool,
-    is_full: bool,
-    is_led: bool,
-    alarm: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -62,12 +56,12 @@ struct ShownAlert {
 
 impl ClusterSummary {
     /// Summarizes `report` for a viewer. Returns `None` if the node belongs to no cluster, or the report has
-    /// no boards. `uptime_s` is how long this node has been serving the page.
-    pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<ClusterSummary> {
+    /// no boards.
+    pub fn of(node: &Node, report: &Report, viewer: &Principal) -> Option<ClusterSummary> {
         if report.boards.is_empty() {
             return None;
         }
-        let status = node.member()?.engine.status();
+        node.member()?;
 
         let name_of = |id| {
             if id == node.id() {
@@ -89,7 +83,6 @@ impl ClusterSummary {
             address: if board.id == node.id() { None } else { page_address(node, board) },
         };
         let boards: Vec<BoardSummary> = report.boards.iter().map(summarize).collect();
-        let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
 
         // Find the fullest board. If none has reported, use this node's own disk.
         let spaces = report.boards.iter().filter_map(|board| {
@@ -101,14 +94,9 @@ impl ClusterSummary {
 
         Some(ClusterSummary {
             name: node.config().cluster_name.to_string(),
-            unchanged_s: outages.min().unwrap_or(uptime_s),
             boards,
             space: LeastSpace { board: name_of(fullest), spare_bytes, is_certain },
             alerts: alerts_for(viewer, report, fullest),
-            is_short: spare_bytes == 0,
-            is_full: status.refusing,
-            is_led: status.leader.is_some(),
-            alarm: node.alarm(),
         })
     }
 }
@@ -216,11 +204,6 @@ mod tests {
             }],
             space: LeastSpace { board: "pi1".into(), spare_bytes: 7, is_certain: true },
             alerts: shown(AccessRole::Read, "", 1),
-            unchanged_s: 0,
-            is_short: false,
-            is_full: false,
-            is_led: true,
-            alarm: String::new(),
         };
 
         let state = serde_json::to_value(&cluster).unwrap();

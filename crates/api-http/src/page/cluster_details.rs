@@ -68,7 +68,6 @@ struct ShownReadings {
     /// The free space above the low mark.
     spare_bytes: u64,
     full_in_s: Option<u64>,
-    // Older nodes do not report the rest.
     disk_bytes: Option<u64>,
     uptime_s: Option<u64>,
     sync_p99_us: Option<u64>,

@@ -34,10 +34,7 @@ mod trash;
 mod uploads;
 mod zip_writer;
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use alerts::Monitor;
 use hyper::{Method, Response, http::request::Parts};
@@ -68,7 +65,6 @@ pub struct WebPage {
     /// Permits for downloads of zip archives.
     archives: Arc<Semaphore>,
     monitor: Arc<Monitor>,
-    started: Instant,
     pub thumbnails: Arc<Thumbnails>,
 }
 
@@ -103,7 +99,6 @@ impl WebPage {
             reads: Semaphore::new(READS_MAX),
             archives: Arc::new(Semaphore::new(download::ARCHIVES_MAX)),
             monitor,
-            started: Instant::now(),
             thumbnails: Arc::default(),
         }
     }
@@ -122,7 +117,7 @@ impl WebPage {
     ) -> Result<Response<Body>, PageError> {
         let report = self.monitor.current().await;
         let principal = Principal::Key(key.clone());
-        let cluster = ClusterSummary::of(node, &report, &principal, self.started.elapsed().as_secs());
+        let cluster = ClusterSummary::of(node, &report, &principal);
         let cluster =
             cluster.ok_or_else(|| PageError::new(ErrorCode::Away, "this board belongs to no cluster"))?;
         let details = principal.may(Access::Read, b"").then(|| ClusterDetails::of(node, &report));

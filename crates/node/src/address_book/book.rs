@@ -491,14 +491,20 @@ impl AddressBook {
     /// The feature level that the node reported on the stream that is up now; without one, with its latest
     /// answer. `None` if it has not answered in this run.
     pub fn level_of(&self, id: NodeId) -> Option<u32> {
-        self.streams.level_of(id).or_else(|| self.level_in_latest_answer(id))
+        self.streams.level_of(id).or_else(|| self.read_latest_answer(id, |identity| identity.level))
     }
 
-    fn level_in_latest_answer(&self, id: NodeId) -> Option<u32> {
+    /// Returns the message for the user if the process `boot` of node `id` is known to be below the floor of
+    /// feature levels. Another process of that node may have been upgraded.
+    pub fn too_old(&self, id: NodeId, boot: u64) -> Option<String> {
+        self.read_latest_answer(id, |identity| if identity.boot == boot { identity.too_old() } else { None })?
+    }
+
+    fn read_latest_answer<T>(&self, id: NodeId, read: impl FnOnce(&Identity) -> T) -> Option<T> {
         let state = self.state.lock().unwrap();
         let answers = state.candidates.values().filter_map(|candidate| candidate.answer.as_ref());
         let latest = answers.filter(|(identity, _)| identity.id == id).max_by_key(|(_, at)| *at);
-        latest.map(|(identity, _)| identity.level)
+        latest.map(|(identity, _)| read(identity))
     }
 
     /// The hash that identifies the node's board, if the node has reported one.

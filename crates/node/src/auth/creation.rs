@@ -12,14 +12,14 @@ use std::{sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason};
 use raft::{Membership, RoleName};
 use replica::{
-    Command, Operation, levels,
+    Command, Operation,
     state::{self, AuthorityRecord, TrustChange},
 };
 use storage::{DataDir, Started};
 use tokio::task::spawn_blocking;
 use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
-use super::{SavedAuthority, saved_authority::until_active, tokens};
+use super::{SavedAuthority, tokens};
 use crate::{
     Error, Node, clock,
     error::{malformed, not_executed, rejected},
@@ -125,9 +125,6 @@ pub async fn create(
         earlier.restore(node).await?;
     }
 
-    // A script that logs in at once would get a login that is not recorded, and so expires. A slow disk must not
-    // fail the command, because a repeated one returns no token.
-    let _may_be_late = until_active(node, levels::LOGINS).await;
     let token = tokens::issue(node, replica::state::TokenGrant::Node, FIRST_TOKEN_TTL_S, 0).await?;
     Ok(wire::CreateClusterResponse {
         cluster_id: cluster_id.to_vec().into(),

@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use replica::{
-    Command, Operation, WallTime, levels,
+    Command, Operation, WallTime,
     state::{self, Credential, ObjectOutcome, Outcome, UsedCredential},
 };
 use storage::StateStore;
@@ -29,11 +29,6 @@ pub async fn record_uses(node: Arc<Node>) {
     let mut connections_checked_at = Instant::now();
     loop {
         let _idle = timeout(CONNECTED_PERIOD, node.uses.wake.notified()).await;
-        // The uses stay in memory until the cluster's feature level lets the log record them.
-        while node.features.level() < levels::USES {
-            sleep(PAUSE).await;
-        }
-
         if connections_checked_at.elapsed() >= CONNECTED_PERIOD {
             connections_checked_at = Instant::now();
             record_connected(&node).await;

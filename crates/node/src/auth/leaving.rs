@@ -189,15 +189,7 @@ async fn inquire(
         let who = Applicant::Inquirer(wire::NodeApplicant { me });
 
         let connection = connect(&address, token.ca_hash).await;
-        call_admit(&token, &csr, who, &address, connection).await.map_err(|error| match error.reason() {
-            Reason::Malformed => rejected(
-                Reason::ProtocolVersion,
-                format!(
-                    "the leader at {address} is too old to take over a board with data; upgrade it first"
-                ),
-            ),
-            _ => error,
-        })
+        call_admit(&token, &csr, who, &address, connection).await
     };
     let answer = answer.await;
     (address, answer)

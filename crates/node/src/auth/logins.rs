@@ -2,10 +2,9 @@
 //! revocations; see `security::revocations`.
 //!
 //! Invariants:
-//! - from feature level 7 on, a login is in the log before a certificate for it is sent, also at a renewal. So
-//!   the log orders each certificate against a revocation, and a login that outlasts a rotation of the authority
-//!   is listed;
-//! - only such a certificate lasts until it is revoked, and its record lasts as long;
+//! - a login is in the log before a certificate for it is sent, also at a renewal. So the log orders each
+//!   certificate against a revocation, and a login that outlasts a rotation of the authority is listed;
+//! - such a certificate lasts until it is revoked, and its record lasts as long;
 //! - *local* logins, from a node's own socket, are not recorded: root makes one for every command. They last
 //!   a day.
 
@@ -13,19 +12,18 @@ use std::{net::IpAddr, sync::Arc};
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Operation, WallTime, levels,
+    Operation, WallTime,
     state::{
         self, LOGIN_NAME_MAX_BYTES, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome, UsedCredential,
     },
 };
-use trust::{CLIENT_LIFE_S, Grant, RECORDED_CLIENT_LIFE_S, Role, UnixSecs};
+use trust::{Grant, RECORDED_CLIENT_LIFE_S, Role, UnixSecs};
 
 use super::{cluster_time, tokens};
 use crate::{
     Error, Node, clock,
     convert::logins as convert,
     error::{not_admitted, rejected},
-    membership::features::is_active,
     objects,
     requests::{read_barrier, read_current, read_state},
     security::caller::{Caller, ProvenIdentity, revoked},
@@ -91,12 +89,11 @@ pub async fn issue(
     login: Login,
     sign: impl FnOnce(u64) -> Result<Vec<u8>, Error>,
 ) -> Result<Vec<u8>, Error> {
-    let is_local = login.id <= LOCAL_ID_MAX;
-    if is_local || !is_active(node, levels::LOGINS).await? {
+    if login.id <= LOCAL_ID_MAX {
         if node.revocations.contains(login.id) {
             return Err(revoked());
         }
-        return sign(if is_local { LOCAL_LIFE_S } else { CLIENT_LIFE_S });
+        return sign(LOCAL_LIFE_S);
     }
 
     // Signed first, so that a malformed request leaves no record, and the record names the certificate's authority
@@ -185,7 +182,7 @@ pub async fn restore_logins(node: &Arc<Node>, mut logins: Vec<Login>) -> Result<
 
 /// Waits until this node's state is up to date. Fails unless the cluster is closed and records logins.
 async fn require_current_logins(node: &Arc<Node>) -> Result<(), Error> {
-    tokens::require_recorded_logins(node).await?;
+    tokens::require_closed(node)?;
     read_barrier(node).await
 }
 

@@ -12,30 +12,21 @@ use std::{sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Operation, levels,
+    Operation,
     state::{self, AccessChange, AuthorityRecord, Login},
 };
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{task::JoinSet, time::timeout};
 use trust::{Authority, WebAuthority};
 
 use super::{cluster_time, joining, logins, trust_state};
 use crate::{
     Error, Node, convert,
     error::{malformed, not_executed, rejected},
-    membership::features::is_active,
     objects,
     requests::read_current,
     web_access::authority::record_of,
 };
 
-/// A new cluster activates the feature level for the https authority after about a second.
-const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the feature level is polled. Short, because the first https request would make the cluster
-/// create its own authority.
-const PAUSE: Duration = Duration::from_millis(20);
 /// Time for all discovered nodes to present their certificates.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -139,7 +130,6 @@ impl SavedAuthority {
     /// Installs the earlier cluster's logins and its https authority in the new cluster.
     pub async fn restore(&self, node: &Arc<Node>) -> Result<(), Error> {
         if !self.logins.is_empty() {
-            until_active(node, levels::LOGINS).await?;
             logins::restore_logins(node, self.logins.clone()).await?;
         }
         self.restore_https(node).await
@@ -148,8 +138,6 @@ impl SavedAuthority {
     /// Installs the saved https authority, if there is one. Fails if the cluster already has a different one.
     async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
-        let level = if https.has_intermediate() { levels::HTTPS_ROTATION } else { levels::OBJECTS };
-        until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
 
         let installed = read_current(node, state::http_authority).await?;
@@ -163,17 +151,4 @@ impl SavedAuthority {
              trust it: `rusty-kv ca export`. `rusty-kv token new` prints the line for the other boards",
         ))
     }
-}
-
-/// Waits until the cluster has activated this feature level, for at most `ACTIVATION_TIMEOUT`.
-pub(super) async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
-    let activated = async {
-        while !is_active(node, level).await? {
-            sleep(PAUSE).await;
-        }
-        Ok(())
-    };
-    let result = timeout(ACTIVATION_TIMEOUT, activated).await;
-    result
-        .map_err(|_| not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again"))?
 }

@@ -4,10 +4,7 @@
 use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
-use replica::{
-    levels,
-    state::{self, LOGIN_NAME_MAX_BYTES, TokenGrant, TokenRecord, TrustChange, TrustOutcome},
-};
+use replica::state::{self, LOGIN_NAME_MAX_BYTES, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
 use trust::Token;
 
 use super::{cluster_time, trust_state};
@@ -15,8 +12,7 @@ use crate::{
     Error, Node,
     convert::logins::role_to_wire,
     error::{malformed, not_executed, rejected, unreadable},
-    membership::features::{is_active, needs_upgrade},
-    requests::{member, read_barrier},
+    requests::read_barrier,
 };
 
 /// Validates the request and creates a token: for clients if it has a role, otherwise for boards. Logins that
@@ -55,7 +51,7 @@ pub async fn new_token(
             return Err(malformed(message));
         }
         (Some(role), Some(name)) => {
-            require_recorded_logins(node).await?;
+            require_closed(node)?;
             TokenGrant::NamedClient { role, prefix, name }
         }
     };
@@ -63,18 +59,12 @@ pub async fn new_token(
     Ok(wire::NewTokenResponse { token: issue(node, grants, request.ttl_s, request.uses).await? })
 }
 
-/// Fails unless the cluster is closed and records its logins.
-pub async fn require_recorded_logins(node: &Arc<Node>) -> Result<(), Error> {
+/// Fails unless the cluster is closed: only such a cluster has logins.
+pub fn require_closed(node: &Node) -> Result<(), Error> {
     if node.tls.current().is_none() {
         return Err(rejected(Reason::OtherCluster, "this cluster is open, so it has no logins"));
     }
-    if is_active(node, levels::LOGINS).await? {
-        return Ok(());
-    }
-
-    // With `ProtocolVersion`, the client prefers this message, which names the old nodes, to their own
-    // "unimplemented".
-    Err(not_executed(Reason::ProtocolVersion, needs_upgrade(node, member(node)?, levels::LOGINS).message()))
+    Ok(())
 }
 
 /// Adds a token to the log and returns its text. For `ttl_s` and `uses`, 0 means no limit.

@@ -5,22 +5,19 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, ReportProtectedRequest};
 use replica::{
-    Operation, levels,
+    Operation,
     state::{self, BackupFindings, PROTECTED_BACKUPS_MAX, ProtectionReport},
 };
 
-use crate::{
-    Error, Node, clock, error::rejected, membership::features::is_active, objects, requests::read_current,
-};
+use crate::{Error, Node, clock, error::rejected, objects, requests::read_current};
 
 /// The longest path on Linux.
 const DIRECTORY_MAX_BYTES: usize = 4_096;
 /// A longer list of folders is cut.
 const FOLDERS_MAX_BYTES: usize = 256;
 
-/// Records the report about one backup directory. Returns false if some members are too old to record it; an
-/// error would make the client wait for their upgrade.
-pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest) -> Result<bool, Error> {
+/// Records the report about one backup directory.
+pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest) -> Result<(), Error> {
     let ReportProtectedRequest { directory, backups, folders, damaged_files } = request;
     if directory.len() > DIRECTORY_MAX_BYTES || directory.contains(char::is_control) {
         let message = format!(
@@ -29,29 +26,23 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
         );
         return Err(rejected(Reason::Malformed, message));
     }
-    if !is_active(node, levels::PROTECTED_BACKUPS).await? {
-        return Ok(false);
-    }
 
     // The findings are written first, so that the first notification names the folders.
-    if is_active(node, levels::BACKUP_FINDINGS).await? {
-        let numbered = backups.iter().map(|backup| backup.number).zip(folders.into_iter().map(shortened));
-        let folders = numbered.rev().take(PROTECTED_BACKUPS_MAX).collect();
-        let findings =
-            BackupFindings { directory: directory.clone(), at: clock::now(), damaged_files, folders };
-        record_findings(node, findings).await?;
-    }
+    let numbered = backups.iter().map(|backup| backup.number).zip(folders.into_iter().map(shortened));
+    let folders = numbered.rev().take(PROTECTED_BACKUPS_MAX).collect();
+    let findings = BackupFindings { directory: directory.clone(), at: clock::now(), damaged_files, folders };
+    record_findings(node, findings).await?;
 
     let recorded = read_current(node, state::protected_backups).await?;
     if backups.is_empty() && recorded.iter().all(|backup| backup.directory != directory) {
-        return Ok(true);
+        return Ok(());
     }
 
     let newest = &backups[backups.len().saturating_sub(PROTECTED_BACKUPS_MAX)..];
     let losses = newest.iter().map(|backup| (backup.number, backup.lost_files)).collect();
     let report = ProtectionReport { directory, at: clock::now(), losses };
     objects::write(node, Operation::ProtectedBackups(report), None).await?;
-    Ok(true)
+    Ok(())
 }
 
 /// Writes the findings to the log, unless they are empty and the directory has no earlier ones to clear.

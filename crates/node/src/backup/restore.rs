@@ -9,11 +9,8 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Actor, Command, Condition, Key, Operation, Origin, Value, levels,
-    state::{
-        self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
-        TransactionWrite,
-    },
+    Actor, Command, Condition, Key, Operation, Origin, Value,
+    state::{self, AccessChange, AccessKey, BlobRef, Head, HeadValue, ObjectOutcome, Outcome},
 };
 use storage::BlobHash;
 
@@ -21,6 +18,7 @@ use super::{KeyToRestore, records::value_of};
 use crate::{
     Error, Node,
     blobs::{is_at_peer, is_here},
+    clock,
     convert::hash_of,
     error::{not_executed, rejected},
     media::{StoredValue, decide},
@@ -80,19 +78,20 @@ pub async fn restore(
             Some(left_s) => Some(objects::expiry_clock_now(node).await?.saturating_add(left_s)),
             None => None,
         };
-        let operation = restore_operation(&restored, condition, expires, node.features.level())?;
-        let origin = node.features.origin(Actor::Backup, true);
-        let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
+        let KeyToRestore { key, value, metadata, .. } = restored.clone();
+        let operation = Operation::Restore { key, value, condition, metadata, expires };
+        let media = Some(Vec::from_iter(media));
+        let origin = Some(Origin { actor: Actor::Backup, is_admin: true, at: clock::now(), media });
         let proposal = objects::Proposal::with_absolute_expiry(Command { session: None, operation, origin });
 
         match objects::write_proposal(node, proposal, blob.take().as_mut()).await? {
-            Outcome::Done(_) | Outcome::Committed { .. } => {
+            Outcome::Done(_) => {
                 if let Some(at) = expires {
                     node.timekeeper.schedule_expiry(at);
                 }
                 return Ok(RestoreResult::Done);
             }
-            Outcome::ConditionFalse(_) | Outcome::ConditionFailed { .. } => {}
+            Outcome::ConditionFalse(_) => {}
             Outcome::Object(ObjectOutcome::BucketFull) => return Ok(RestoreResult::BucketFull),
             _ => return Err(fate_unknown()),
         }
@@ -135,33 +134,6 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
         )),
         _ => Err(fate_unknown()),
     }
-}
-
-/// Chooses the operation that writes the key, among those that the feature level allows.
-fn restore_operation(
-    restored: &KeyToRestore,
-    condition: Condition,
-    expires: Option<u64>,
-    level: u32,
-) -> Result<Operation, Error> {
-    let KeyToRestore { key, value, metadata, .. } = restored.clone();
-    Ok(match (value, expires) {
-        (value, expires) if level >= levels::PICTURES => {
-            Operation::Restore { key, value, condition, metadata, expires }
-        }
-        (value, None) => Operation::Store { key, value, condition, metadata, in_bucket: false },
-        // Of the commands that set an expiry, only this one preserves the value's metadata.
-        (Value::Inline(value), expires) => {
-            let check = match condition {
-                Condition::Revision(revision) => Check::Revision(revision),
-                Condition::Absent | Condition::Always => Check::Absent,
-            };
-            let write = TransactionWrite::Put { value, expires };
-            let transaction = Transaction::new(vec![(key.clone(), check)], vec![(key, write)], metadata);
-            Operation::Transact(transaction.map_err(|why| rejected(Reason::Malformed, why.to_string()))?)
-        }
-        (value, expires) => Operation::Put { key, value, condition, expires },
-    })
 }
 
 fn has_value(existing: &Head, value: &Value) -> bool {

@@ -51,7 +51,7 @@ pub enum NotFound {
 /// Whether another member has the blob, as far as it knows without reading it.
 pub async fn is_at_peer(node: &Node, member: &Member, hash: BlobHash) -> bool {
     // A range beyond the end costs the peer no read.
-    open_stream(node, member, hash, |_| (u64::MAX, 0)).await.is_ok()
+    open_stream(node, member, hash, (u64::MAX, 0), |_| true).await.is_ok()
 }
 
 /// Whether this disk lacks the blob, and every other voter responds that it does too. A blob that is absent
@@ -62,25 +62,27 @@ pub async fn is_missing_everywhere(node: &Arc<Node>, blob: BlobRef) -> bool {
         return false;
     }
     node.blobs.inventory.absent(blob);
-    matches!(open_stream(node, member, BlobHash(blob.hash), |_| (u64::MAX, 0)).await, Err(NotFound::Lost))
+    matches!(
+        open_stream(node, member, BlobHash(blob.hash), (u64::MAX, 0), |_| true).await,
+        Err(NotFound::Lost)
+    )
 }
 
-/// Opens a stream of the blob's chunks from the first peer that has it. `offset_and_length` gives the range
-/// to ask each peer for; a length of 0 means the rest. Also returns the connection, which can be used again
-/// after the last chunk.
+/// Opens a stream of the blob's chunks from the first peer that has it, among those for which `is_source` holds.
+/// A `length` of 0 means the rest. Also returns the connection, which can be used again after the last chunk.
 pub(super) async fn open_stream(
     node: &Node,
     member: &Member,
     hash: BlobHash,
-    mut offset_and_length: impl FnMut(NodeId) -> (u64, u64),
+    (offset, length): (u64, u64),
+    is_source: impl Fn(NodeId) -> bool,
 ) -> Result<(Chunks, PushLink), NotFound> {
     let membership = member.engine.status().membership.clone();
-    let peers = membership.members().filter(|id| *id != node.id);
+    let peers = membership.members().filter(|id| *id != node.id && is_source(*id));
     let peers = node.blobs.sources.lock().unwrap().order(peers, Instant::now());
 
     let mut lacking = BTreeSet::from([node.id]);
     for peer in peers {
-        let (offset, length) = offset_and_length(peer);
         let request = wire::PullBlobRequest {
             cluster_id: member.cluster_id.to_vec().into(),
             from: node.id.0,
@@ -263,7 +265,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
 
     if writer.len() < blob.size {
         let membership_before = member.engine.status().membership.clone();
-        let (mut stream, link) = match open_stream(node, member, hash, |_| (writer.len(), 0)).await {
+        let (mut stream, link) = match open_stream(node, member, hash, (writer.len(), 0), |_| true).await {
             Ok(stream_and_link) => stream_and_link,
             Err(not_found) => {
                 if not_found == NotFound::Lost && matches!(reverify(node, blob).await, Ok(Ok(true))) {

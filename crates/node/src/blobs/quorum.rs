@@ -78,7 +78,7 @@ impl Confirmations {
 
     /// Sends the blob to a peer that has had no stream. The blob must be durable on this disk.
     ///
-    /// Asking first would cost a round trip, and a node of 0.1.0 answers for a missing blob as for a full disk.
+    /// Asking first would cost a round trip.
     pub fn send(&mut self, peer: NodeId) {
         let blob = self.blob.clone();
         self.pushes.spawn(async move { (peer, Push::send_file(&blob, peer).await) });

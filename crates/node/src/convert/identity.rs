@@ -29,6 +29,11 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// Returns the message for the user if the node is below the floor of feature levels.
+    pub fn too_old(&self) -> Option<String> {
+        (self.level < replica::FLOOR).then(|| rules::floor::too_old(&self.name, &self.version))
+    }
+
     /// The part of the identity that matters for forming a cluster.
     pub fn sighting(&self) -> Sighting {
         Sighting {

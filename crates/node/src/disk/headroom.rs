@@ -1,7 +1,7 @@
 //! The headroom: the space that is free without deleting anything.
 //!
-//! Below feature level 9, a move or a restore has to store a value a second time. Such a *second copy* may
-//! take only the headroom.
+//! A move or a restore usually shares the stored value, but sometimes has to store it a second time; see
+//! `state::second_copy_bytes`. Such a *second copy* may take only the headroom.
 
 use std::{
     sync::Mutex,

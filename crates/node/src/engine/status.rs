@@ -21,6 +21,8 @@ pub struct EngineStatus {
     pub durable: Index,
     pub commit: Index,
     pub applied: Index,
+    /// The active feature level at `applied`.
+    pub level: u32,
     /// Writes and membership changes that this member accepted as leader and that are not committed yet.
     pub proposals: usize,
     /// Hash of the state at `applied`.
@@ -76,6 +78,7 @@ impl EngineStatus {
             durable: status.durable,
             commit: status.commit,
             applied: replica.applied(),
+            level: replica.level(),
             proposals: replica.proposals(),
             state_hash: replica.state_hash(),
             membership: node.membership().clone(),

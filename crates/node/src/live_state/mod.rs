@@ -6,7 +6,6 @@
 pub mod active_state;
 pub mod alerts;
 pub mod damage;
-pub mod feature_level;
 pub mod last_backup;
 pub mod last_used;
 pub mod leader_contact;

@@ -22,7 +22,7 @@ use std::{sync::Arc, time::Duration};
 
 use raft::Index;
 use replica::{
-    Command, Operation, levels,
+    Command, Operation,
     state::{self, LockChange, LockOutcome, Outcome},
 };
 use tokio::{
@@ -56,9 +56,7 @@ pub async fn expire_leases(node: Arc<Node>, locks: Arc<Locks>) {
         if !status.settled_leader {
             // The waiters must move to the new leader.
             locks.queue.lock().unwrap().wake_all();
-        } else if node.features.level() >= levels::LOCKS
-            && let Err(why) = release_expired(&node, &locks, &status, &mut last_read).await
-        {
+        } else if let Err(why) = release_expired(&node, &locks, &status, &mut last_read).await {
             log::debug!(reason = why.message(); "expired locks cannot be released yet");
         }
     }

@@ -1,5 +1,5 @@
 //! Backfills the index of pictures, in small log entries, with the keys that were stored before it existed:
-//! first the cameras' pictures, then the albums. Each part needs its own feature level.
+//! first the cameras' pictures, then the albums.
 //!
 //! The progress is part of the state, so any leader continues. The task ends on every node when the index is
 //! complete.
@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use replica::{
-    Command, Key, Operation, levels,
+    Command, Key, Operation,
     state::{self, AlbumStep},
 };
 use storage::{Blobs, StateStore};
@@ -48,18 +48,13 @@ pub async fn build_picture_index(node: Arc<Node>) {
 /// Writes the next entry of the backfill, if this node can. Returns the pause until the next step; `None` if
 /// the index is complete.
 async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
-    if node.features.level() < levels::PICTURES {
-        return Ok(Some(PERIOD));
-    }
-
     let read_progress =
         |state: &dyn StateStore| Ok((state::has_picture_index(state)?, state::album_build(state)?));
     let (has_cameras, albums_from) = read_state(node, read_progress).await?;
     if has_cameras && albums_from.is_none() {
         return Ok(None);
     }
-    if !member(node)?.engine.status().settled_leader || has_cameras && node.features.level() < levels::ALBUMS
-    {
+    if !member(node)?.engine.status().settled_leader {
         return Ok(Some(PERIOD));
     }
 

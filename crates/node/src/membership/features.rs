@@ -3,6 +3,9 @@
 //! Released versions exit on a command that they do not know. So each node reports its highest level with its
 //! identity, and the leader raises the active level with a log entry once all members support it.
 //!
+//! That applies only above the *floor* (`replica::FLOOR`). A leader raises the level to the floor at once, and a
+//! peer below it gets no Raft stream (`peers::link`). So no other code needs to ask for a level up to the floor.
+//!
 //! Invariants:
 //! - the level never decreases, and nodes of a lower level are no longer admitted (`newcomers`);
 //! - every node that receives the leader's log counts, including those joining or leaving. Each must have
@@ -16,17 +19,17 @@ use std::{sync::Arc, time::Duration};
 
 use proto::v1::{Outcome, Reason};
 use raft::{NodeId, Term};
-use replica::{Command, Condition, Key, LEVEL, Operation, state};
+use replica::{Command, Condition, FLOOR, Key, LEVEL, Operation, state};
 use tokio::{
     sync::MutexGuard,
     time::{sleep, timeout},
 };
 
 use crate::{
-    Error, Member, Node,
+    Error, Node,
     engine::EngineStatus,
     error::{not_executed, unreadable},
-    requests::{blocking, member, read_barrier, write},
+    requests::{member, read_current, write},
 };
 
 /// Poll interval until this node's own level is active.
@@ -34,17 +37,22 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How long to wait for another holder to release the lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns whether `level` is active. A node that has just started learns the level from its log, so the call
-/// may have to wait until the node has caught up.
-pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
-    if node.features.level() >= level {
-        return Ok(true);
-    }
+const _: () = assert!(FLOOR == rules::floor::LEVEL, "nodes and clients have the same floor");
 
-    read_barrier(node).await?;
-    let own_node = node.clone();
-    let state = node.state.get();
-    Ok(blocking(move || own_node.features.reload(&*state)).await? >= level)
+/// Returns the highest level whose commands this node may propose. It may lag behind a level that has just been
+/// raised.
+pub fn usable_level(node: &Node) -> u32 {
+    node.member().map_or(0, |member| member.engine.status().level).max(FLOOR)
+}
+
+/// Runs `task` once this node has applied the entry that raises the level to the floor. Until then its state is
+/// empty, or was written by the rules of an old version.
+pub async fn from_floor(node: Arc<Node>, task: impl Future<Output = ()>) {
+    let Some(member) = node.member() else { return };
+    let has_reached_floor = member.engine.watch().wait_for(|status| status.level >= FLOOR).await.is_ok();
+    if has_reached_floor {
+        task.await;
+    }
 }
 
 /// The exclusive right, on this node, to raise the level or to admit a node.
@@ -66,9 +74,9 @@ impl LevelGuard<'_> {
 
 /// Waits for the lock on the level. This node must be the leader.
 pub async fn lock_level(node: &Arc<Node>) -> Result<LevelGuard<'_>, Error> {
-    let locked = timeout(LOCK_TIMEOUT, node.features.level_lock.lock()).await;
+    let locked = timeout(LOCK_TIMEOUT, node.level_lock.lock()).await;
     let _guard = locked.map_err(|_| not_executed(Reason::Busy, "another node is being added; try again"))?;
-    let level = node.features.level();
+    let level = usable_level(node);
     if level >= LEVEL {
         return Ok(LevelGuard { _guard, level, term: None });
     }
@@ -109,16 +117,9 @@ pub fn no_op() -> Command {
     }
 }
 
-/// Follows the active level, and raises it while this node is the leader. Ends when this node's own level
-/// is active.
+/// Raises the level above the floor while this node is the leader. Ends when this node's own level is active.
 pub async fn raise_level_when_supported(node: Arc<Node>) {
-    while !node.is_stopping() {
-        // Read errors are left for other readers of the state to report.
-        let _ = node.features.reload(&*node.state.get());
-        if node.features.level() >= LEVEL {
-            return;
-        }
-
+    while !node.is_stopping() && usable_level(&node) < LEVEL {
         match raise(&node).await {
             Ok(true) => continue,
             Ok(false) => {}
@@ -138,7 +139,7 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
         Ok(Some(supported_by_all(node, status)?).filter(|level| *level > active))
     };
 
-    if higher_than(node.features.level(), &member.engine.status())?.is_none() {
+    if higher_than(usable_level(node), &member.engine.status())?.is_none() {
         return Ok(false);
     }
 
@@ -174,51 +175,29 @@ fn common_level(receivers: impl Iterator<Item = NodeId>, reported: impl Fn(NodeI
 
 /// Fails unless this feature level is active. The error names the members that hold it back.
 pub async fn require_level(node: &Arc<Node>, level: u32) -> Result<(), Error> {
-    if is_active(node, level).await? { Ok(()) } else { Err(needs_upgrade(node, member(node)?, level)) }
-}
+    // A node that has just started learns the level from its log, and may have to catch up first.
+    if usable_level(node) >= level || read_current(node, state::level).await? >= level {
+        return Ok(());
+    }
 
-/// The error for a level that is not active. It names the members that lack it.
-pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
-    let status = member.engine.status();
+    let status = member(node)?.engine.status();
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
     let names = node.book.names(behind);
 
-    let message = if names.is_empty() {
-        "the cluster is still enabling this feature; try again".into()
-    } else {
-        format!(
-            "the cluster can do this once all members understand it; these are of an earlier version, or \
-             off: {names}"
-        )
-    };
-    not_executed(Reason::Busy, message)
+    if names.is_empty() {
+        return Err(not_executed(Reason::Busy, "the cluster is still enabling this feature; try again"));
+    }
+    let message = format!(
+        "the cluster can do this once all members have version {}; upgrade or start these: {names}",
+        env!("CARGO_PKG_VERSION")
+    );
+    Err(not_executed(Reason::ProtocolVersion, message))
 }
 
 #[cfg(test)]
 mod tests {
-    use raft::{Entry, LogId, Payload};
-    use storage::MemState;
-
     use super::*;
-    use crate::live_state::feature_level::FeatureLevel;
-
-    #[test]
-    fn a_look_at_the_state_is_remembered_and_an_older_state_lowers_nothing() {
-        let features = FeatureLevel::default();
-        let state = MemState::new();
-        assert_eq!(features.reload(&state).unwrap(), 0);
-
-        let raise: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
-        let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(raise.encode().into()) };
-        state::apply(&state, &[entry]).unwrap();
-        assert_eq!(features.level(), 0);
-        assert_eq!(features.reload(&state).unwrap(), LEVEL);
-        assert_eq!(features.level(), LEVEL);
-
-        features.reload(&MemState::new()).unwrap();
-        assert_eq!(features.level(), LEVEL);
-    }
 
     #[test]
     fn the_level_waits_for_whoever_is_older_or_off() {

@@ -8,8 +8,6 @@ use std::sync::Arc;
 use proto::v1::Reason;
 use raft::NodeId;
 
-use replica::levels;
-
 use super::features::{LevelGuard, lock_level};
 use crate::{
     Error, Node,
@@ -53,7 +51,6 @@ pub async fn check_newcomer(
     let level = match source {
         LevelSource::Reported(level) => Some(level),
         LevelSource::ToProbe(_) if is_member => node.book.level_of(id),
-        LevelSource::ToProbe(_) if level_guard.level == levels::BASE => None,
         LevelSource::ToProbe(address) => identify(node, id, address).await.map(|identity| identity.level),
     };
 
@@ -76,7 +73,7 @@ fn check_level(active: u32, reported: Option<u32>, is_member: bool) -> LevelChec
     match reported {
         Some(level) if level < active => LevelCheck::TooOld,
         // A member that is off has received everything until now, so it understood the level once.
-        None if active > 0 && !is_member => LevelCheck::Unknown,
+        None if !is_member => LevelCheck::Unknown,
         _ => LevelCheck::Supported,
     }
 }
@@ -89,7 +86,6 @@ mod tests {
     fn nobody_comes_in_who_would_end_on_the_log() {
         for (active, reported, is_member, expected) in [
             (0, Some(0), false, LevelCheck::Supported),
-            (0, None, false, LevelCheck::Supported),
             (1, Some(0), false, LevelCheck::TooOld),
             (1, None, false, LevelCheck::Unknown),
             (1, Some(1), false, LevelCheck::Supported),

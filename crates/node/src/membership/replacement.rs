@@ -29,6 +29,7 @@ use tokio::time::timeout;
 
 use super::{
     board,
+    features::usable_level,
     newcomers::{LevelSource, check_newcomer},
     pending::pending_nodes,
 };
@@ -170,7 +171,7 @@ impl MembersView<'_> {
 
     /// Returns whether a member supports the active feature level; true if its level is unknown.
     fn supports_active_level(&self, id: NodeId) -> bool {
-        self.node.book.level_of(id).is_none_or(|level| level >= self.node.features.level())
+        self.node.book.level_of(id).is_none_or(|level| level >= usable_level(self.node))
     }
 
     /// Returns the change that replaces a silent voter whose board now runs a new node.
@@ -178,7 +179,7 @@ impl MembersView<'_> {
         let members = &self.status.membership;
 
         // A node whose version is too old must not block the others.
-        let active = self.node.features.level();
+        let active = usable_level(self.node);
         let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= active);
         let blank = blank.filter_map(|other| Some((other.id, other.board?)));
         let blank = blank.filter(|(id, _)| !members.contains(*id));

@@ -8,7 +8,6 @@
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use proto::v1::Reason;
-use replica::levels;
 use tokio::time::Instant;
 
 use crate::{
@@ -39,11 +38,6 @@ pub fn redirect(node: &Node) -> Option<Error> {
     (leader != node.id).then(|| not_leader(node, Some(leader)))
 }
 
-/// Whether every leader accepts a relayed write. The first release does not.
-pub fn may_relay(node: &Node) -> bool {
-    node.features().level() >= levels::OBJECTS
-}
-
 /// Runs one step of an upload. If that is a `direct` one, fails once this node neither leads nor can go on.
 ///
 /// The step is boxed because it is large, and would overflow the stack of an unoptimized build.
@@ -53,11 +47,6 @@ pub async fn unless_redirected<T>(
 ) -> Result<T, Error> {
     let Some(DirectUpload { node, began_at, progress }) = direct else { return step.await };
     let node = &*node;
-    if !may_relay(node)
-        && let Some(redirect) = redirect(node)
-    {
-        return Err(redirect);
-    }
 
     let mut status = member(node)?.engine.watch();
     let step_began_at = Instant::now();

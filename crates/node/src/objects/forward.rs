@@ -1,14 +1,12 @@
 //! Sends one attempt of a write to the leader, over a connection that all writes share.
 //!
-//! This node may not know yet that the write's login is revoked, so the leader checks the login. In a cluster
-//! with older members, this node catches up and checks it again.
+//! This node may not know yet that the write's login is revoked, so the leader checks the login.
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use proto::v1::{self as wire, Reason};
 use raft::NodeId;
-use replica::{BlobAcks, levels, state::Outcome};
+use replica::{BlobAcks, state::Outcome};
 use tokio::time::timeout;
 
 use super::proposal::Proposal;
@@ -20,7 +18,7 @@ use crate::{
         relay_stream::{RelayStream, no_response},
     },
     peers::dial_known,
-    requests::{WRITE_TIMEOUT, confirm_login, member, not_leader},
+    requests::{WRITE_TIMEOUT, member},
     security::current_login,
 };
 
@@ -52,9 +50,6 @@ pub async fn forward(
         None => Box::pin(connect(node, leader)).await?,
     };
     let response = async {
-        if node.features.level() < levels::RELAY_STREAM {
-            return Box::pin(call_older_leader(node, &connection, request)).await;
-        }
         let open = || Box::pin(open_stream(node, &connection));
         connection.stream.get_or_try_init(open).await?.send(request).await
     };
@@ -99,30 +94,6 @@ async fn open_stream(node: &Node, connection: &LeaderConnection) -> Result<Relay
     let stream = RelayStream::open(connection.client.clone(), header).await;
     stream
         .map_err(|status| Error::from_peer(&status).unwrap_or_else(|| unreachable_leader(connection.leader)))
-}
-
-/// Sends the write with the older `Propose` call, while the feature level does not allow the relay stream.
-async fn call_older_leader(
-    node: &Arc<Node>,
-    connection: &LeaderConnection,
-    request: wire::RelayRequest,
-) -> Result<Bytes, Error> {
-    // An older leader would mistake the time to live for an expiry time that has long passed.
-    if request.has_ttl {
-        return Err(not_leader(node, Some(connection.leader)));
-    }
-    confirm_login(node).await?;
-
-    let request = wire::ProposeRequest {
-        cluster_id: member(node)?.cluster_id.to_vec().into(),
-        from: node.id.0,
-        command: request.command,
-        answers: request.answers,
-    };
-    match connection.client.clone().propose(request).await {
-        Ok(response) => Ok(response.into_inner().outcome),
-        Err(status) => Err(Error::from_peer(&status).unwrap_or_else(no_response)),
-    }
 }
 
 fn unreachable_leader(leader: NodeId) -> Error {

@@ -39,11 +39,6 @@ impl Proposal {
         Proposal { command, has_ttl: false }
     }
 
-    /// Returns whether the command stores a value that expires.
-    pub fn expires(&self) -> bool {
-        self.has_ttl || matches!(self.command.operation, Operation::StoreUntil { .. })
-    }
-
     /// Converts the times to live, and makes one attempt to write the command. Fails unless this node leads.
     pub(crate) async fn write(mut self, node: &Arc<Node>, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
         if self.has_ttl {

@@ -174,7 +174,7 @@ pub async fn write_for_direct_client(
     blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
     let upload_began_at = blob.as_ref().and_then(|blob| blob.upload_began_at);
-    match upload_began_at.filter(|_| proposal.command.session.is_some() && deposed::may_relay(node)) {
+    match upload_began_at.filter(|_| proposal.command.session.is_some()) {
         Some(began_at) => Box::pin(write_here_or_relay(node, proposal, blob, began_at)).await,
         None => write_here(node, proposal, blob).await,
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use proto::v1::{RelayRequest, RelayResponse};
 use raft::{NodeId, Term};
-use replica::{Actor, BlobAcks, Command, Operation, Proposer};
+use replica::{BlobAcks, Command, Operation, Proposer};
 use tonic::Status;
 
 use crate::{
@@ -52,25 +52,18 @@ pub async fn write(node: &Arc<Node>, request: RelayRequest) -> Result<Bytes, Err
         collect: answers.collect,
         nodes: answers.nodes.into_iter().map(NodeId).collect(),
     });
-    let login = request.login.or_else(|| login_in_origin(&command));
 
     let outcome = match command.operation {
         Operation::Used { used, .. } => Box::pin(crate::auth::last_used::append(node, used)).await?,
         _ => {
-            current_login::scope(login, Proposal { command, has_ttl: request.has_ttl }.write(node, acks))
-                .await?
+            current_login::scope(
+                request.login,
+                Proposal { command, has_ttl: request.has_ttl }.write(node, acks),
+            )
+            .await?
         }
     };
     Ok(outcome.encode().into())
-}
-
-/// Returns the login recorded in the command's origin. This is the fallback for the older `Propose` call,
-/// which has no `login` field.
-fn login_in_origin(command: &Command) -> Option<u64> {
-    match command.origin.as_ref()?.actor {
-        Actor::Login(id) => Some(id),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -35,8 +35,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The size limit of a message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
 pub const PEER_MESSAGE_MAX_BYTES: usize = 8 << 20;
-/// The flow-control window for answers. The peer's own pings wait behind this much, and versions up to 0.8.0
-/// give them 10 s.
+/// The flow-control window for answers. The peer's own pings wait behind this much.
 const WINDOW_BYTES: u32 = 256 << 10;
 
 #[derive(Debug, thiserror::Error)]

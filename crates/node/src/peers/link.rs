@@ -2,6 +2,9 @@
 //!
 //! Messages are never kept for later: those that wait while there is no stream are dropped when one opens.
 //! Raft repeats what still matters, and outdated messages would only load the network.
+//!
+//! A peer below the floor of feature levels gets no stream, because it would exit on the entries. To Raft this is
+//! a partition, so the peer keeps its data, and catches up once it is upgraded.
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
@@ -31,6 +34,8 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The pause before a peer below the floor is asked for its version again.
+const TOO_OLD_PAUSE: Duration = Duration::from_secs(1);
 /// The time limit for the round trip that opens a stream on a new connection.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A stream is closed if frames wait for it and it carries nothing for this long.
@@ -73,6 +78,19 @@ impl Dials {
     }
 }
 
+/// Why a stream did not open, or has ended.
+enum StreamError {
+    /// The peer is below the floor. Holds the message for the user.
+    TooOld(String),
+    Broken(String),
+}
+
+impl From<&str> for StreamError {
+    fn from(reason: &str) -> StreamError {
+        StreamError::Broken(reason.into())
+    }
+}
+
 impl Link {
     /// Sends the messages of `outbound`, trying the peer's known addresses in turn. Runs as long as the
     /// engine has a queue for this peer.
@@ -80,17 +98,28 @@ impl Link {
         let mut changes = self.node.book.changes();
         let mut is_up = false;
         let mut dials = Dials::default();
+        let mut logged_too_old = None;
         while !outbound.is_closed() {
             let addresses = self.node.book.addresses_of(self.peer);
             for address in &addresses {
                 if let Some((address, connection)) = dials.advance(&self.node, address).await {
                     let stream = self.run_stream(&address, connection, &mut dials, &mut outbound, &mut is_up);
-                    let Err(reason) = stream.await else { return };
-
-                    // The address is not marked as asked, so that `locate` soon finds out which node listens
-                    // there now. It may be the same board under a new id.
-                    if std::mem::take(&mut is_up) {
-                        log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
+                    match stream.await {
+                        Ok(()) => return,
+                        Err(StreamError::TooOld(message)) => {
+                            if logged_too_old.as_ref() != Some(&message) {
+                                log::warn!(peer:% = self.peer, address:%; "{message}");
+                                logged_too_old = Some(message);
+                            }
+                            sleep(TOO_OLD_PAUSE).await;
+                        }
+                        // The address is not marked as asked, so that `locate` soon finds out which node listens
+                        // there now. It may be the same board under a new id.
+                        Err(StreamError::Broken(reason)) => {
+                            if std::mem::take(&mut is_up) {
+                                log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
+                            }
+                        }
                     }
                 }
 
@@ -118,7 +147,7 @@ impl Link {
         dials: &mut Dials,
         outbound: &mut mpsc::Receiver<Envelope>,
         is_up: &mut bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), StreamError> {
         let (frames, stream) = mpsc::channel(FRAMES_QUEUED);
         let hello = wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(self.hello())) };
         frames.try_send(hello).expect("the queue is new");
@@ -126,33 +155,36 @@ impl Link {
         let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
             let PeerConnection { mut client, proven_id, traffic, .. } = connection;
             if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
-                return Err("another node answers there now".to_owned());
+                return Err(StreamError::from("another node answers there now"));
             }
 
             let answer = client
                 .converse(ReceiverStream::new(stream))
                 .await
-                .map_err(|status| status.message().to_owned())?;
+                .map_err(|status| StreamError::from(status.message()))?;
             let mut welcomes = answer.into_inner();
-            let welcome = welcomes.message().await.map_err(|status| status.message().to_owned())?;
+            let welcome = welcomes.message().await.map_err(|status| StreamError::from(status.message()))?;
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
-            let identity =
-                crate::convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
+            let identity = crate::convert::identity_from_wire(identity)
+                .map_err(|malformed| StreamError::Broken(malformed.to_string()))?;
 
             let is_other_node = identity.id != self.peer;
+            let too_old = identity.too_old();
             let Identity { level, boot, .. } = identity;
             if proven_id.is_none_or(|proven_id| proven_id == identity.id) {
                 self.node.book.record_identity(address, identity);
             }
             if is_other_node {
-                Err("another node answers there now".to_owned())
+                Err("another node answers there now".into())
+            } else if let Some(message) = too_old {
+                Err(StreamError::TooOld(message))
             } else {
                 self.node.book.record_stream(self.peer, boot);
                 Ok((welcomes, level, traffic))
             }
         })
         .await
-        .map_err(|_| "no welcome in time".to_owned())??;
+        .map_err(|_| "no welcome in time")??;
 
         // Drop the messages that were queued while there was no stream.
         while outbound.try_recv().is_ok() {}
@@ -164,10 +196,9 @@ impl Link {
 
         tokio::select! {
             result = welcomes.message() => {
-                let reason = result.err().map(|status| status.message().to_owned());
-                Err(reason.unwrap_or_else(|| "the peer closed it".into()))
+                Err(result.as_ref().err().map_or("the peer closed it", |status| status.message()).into())
             }
-            result = forward(outbound, &frames, &traffic) => result.map_err(String::from),
+            result = forward(outbound, &frames, &traffic) => result.map_err(StreamError::from),
         }
     }
 

@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use raft::{Index, Term};
-use replica::{Command, Operation, levels, state};
+use replica::{Command, Operation, state};
 use tokio::time::{Instant, timeout};
 
 use crate::{
@@ -50,11 +50,6 @@ pub async fn run_expiry_clock(node: Arc<Node>) {
 /// Updates the local clock and, on the leader, writes the time to the log if that is due. Returns the delay
 /// until the next pass.
 async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState) -> Result<Duration, Error> {
-    // Below that level, members may not understand time entries.
-    if node.features.level() < levels::OBJECTS {
-        return Ok(STARTUP_PERIOD);
-    }
-
     let status = member.engine.status();
     let leader_term = status.settled_leader.then_some(status.term);
     if leader_term.is_some() && leader_term != last_read.leader_term {

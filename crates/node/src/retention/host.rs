@@ -23,7 +23,6 @@ pub trait Host {
     // Its role, and the time.
 
     fn status(&self) -> Arc<EngineStatus>;
-    fn feature_level(&self) -> u32;
     fn is_stopping(&self) -> bool;
     fn now(&self) -> Instant;
     async fn sleep(&mut self, time: Duration);

@@ -8,7 +8,7 @@ use std::{sync::atomic::Ordering, time::Instant};
 
 use proto::v1::Reason;
 use replica::{
-    Failure, INLINE_VALUE_MAX_BYTES, levels,
+    Failure, INLINE_VALUE_MAX_BYTES,
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
 
@@ -73,14 +73,8 @@ impl SizeLimit {
             return Ok(());
         }
 
-        let next_step = if node.features.level() < levels::SHARED_VALUES {
-            "upgrade all boards, after which it needs no second copy"
-        } else {
-            "free some space first, or move a few files at a time"
-        };
-        let message = format!(
-            "the disks are nearly full, and this file would be stored a second time at the cost of older ones; {next_step}"
-        );
+        let message = "the disks are nearly full, and this file would be stored a second time at the cost of older \
+                       ones; free some space first, or move a few files at a time";
         Err(rejected(Reason::NoRoom, message))
     }
 

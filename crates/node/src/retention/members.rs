@@ -174,8 +174,6 @@ fn follower_report(status: &EngineStatus, id: NodeId, space: Report) -> MemberRe
         let lag = status.commit.saturating_sub(peer.durable.unwrap_or(status.commit));
         report.is_behind = peer.needs_snapshot || peer.stays_behind || is_far_behind(lag);
         report.needs_snapshot = peer.needs_snapshot;
-        // An older node reports its floor only to Raft.
-        report.space.is_at_floor |= peer.is_at_floor;
     }
     report
 }

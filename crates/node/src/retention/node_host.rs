@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use dial::Channel;
 use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Index, NodeId};
-use replica::{Actor, Command, Input, Operation, state::BucketChange};
+use replica::{Actor, Command, Input, Operation, Origin, state::BucketChange};
 use tokio::{
     task::{JoinSet, spawn_blocking},
     time::{Instant, sleep, timeout},
@@ -24,7 +24,7 @@ use super::{
     view::StateView,
 };
 use crate::{
-    Error, Member, Node,
+    Error, Member, Node, clock,
     disk::Disk,
     engine::EngineStatus,
     peers::{PolledConnection, dial_services},
@@ -75,10 +75,6 @@ struct NodeHost<'a> {
 impl Host for NodeHost<'_> {
     fn status(&self) -> Arc<EngineStatus> {
         self.member.engine.status()
-    }
-
-    fn feature_level(&self) -> u32 {
-        self.node.features.level()
     }
 
     fn is_stopping(&self) -> bool {
@@ -144,7 +140,7 @@ impl Host for NodeHost<'_> {
     }
 
     async fn write(&mut self, change: BucketChange) -> Result<(), Error> {
-        let origin = self.node.features.origin(Actor::Rule, false);
+        let origin = Some(Origin { actor: Actor::Rule, is_admin: false, at: clock::now(), media: None });
         let command = Command { session: None, operation: Operation::Bucket(change), origin };
         write(self.node, command, None).await.map(drop)
     }
@@ -216,5 +212,5 @@ async fn request_report(channel: Channel, request: wire::TellRoomRequest, id: No
     let report = RaftClient::new(channel).tell_room(request).await.ok()?.into_inner();
 
     // In an open cluster, a new card answers at the address of the voter that it replaces.
-    [0, id.0].contains(&report.node_id).then_some(report)
+    (report.node_id == id.0).then_some(report)
 }

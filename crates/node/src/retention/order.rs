@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft::Index;
 use replica::{
-    Error, levels,
+    Error,
     state::{self, AgeEntry, Bucket, PurgeCause, Trash, TrashEntry, TrashList, TrashPosition},
 };
 use storage::StateStore;
@@ -44,7 +44,7 @@ const STEPS: [Step; 6] =
 enum Step {
     /// Versions that were live for under an hour, such as a webcam's old frames.
     ShortLived,
-    /// The bytes that moves and restores within a bucket have stored twice, as they do below feature level 9.
+    /// The bytes that moves and restores within a bucket have stored twice, as old versions did.
     SecondCopies,
     /// The files and entries of the buckets with `delete-oldest`, by age.
     Oldest,
@@ -160,10 +160,7 @@ impl<'a> Search<'a> {
         step: Step,
         cursor: &'a mut Cursor,
     ) -> Result<Search<'a>, Error> {
-        // Until all members are upgraded, short-lived versions are purged in the same order, but with the
-        // ordinary cause, which can raise an alert.
-        let is_silent = step == Step::ShortLived && state::level(state)? >= levels::TRASH_ORDER;
-        let cause = if is_silent { PurgeCause::ShortLived } else { PurgeCause::Space };
+        let cause = if step == Step::ShortLived { PurgeCause::ShortLived } else { PurgeCause::Space };
         let deletion = Deletion::new(state, &view.buckets, cause);
 
         let mut search = Search { state, step, cursor, heads: BTreeMap::new(), deletion };

@@ -64,15 +64,10 @@ impl MemberReport {
 
     /// Returns whether the member may lack so many files that its current space is misleading.
     fn may_lack_much(&self, low_mark_bytes: u64) -> bool {
-        let Some(missing_bytes) = self.space.missing_bytes else {
-            // An older node decides for itself when to measure.
-            return self.is_learner || self.space.capacity_bytes.is_some();
-        };
-
         let is_short = self.space.spare_bytes < margin(low_mark_bytes).cast_signed();
         self.role() != DiskRole::Voter
             || self.is_behind
-            || missing_bytes > working_bytes(low_mark_bytes)
+            || self.space.missing_bytes() > working_bytes(low_mark_bytes)
             || (self.space.is_checking_blobs && is_short)
     }
 }
@@ -89,7 +84,7 @@ pub fn project(
     let mut to_measure = BTreeSet::new();
     for (id, report) in reports {
         let backlog = if !report.may_lack_much(low_mark_bytes) {
-            Backlog::Small { bytes: report.space.missing_bytes.unwrap_or(0) }
+            Backlog::Small { bytes: report.space.missing_bytes() }
         } else if *id == reference {
             Backlog::default()
         } else {
@@ -113,9 +108,7 @@ pub fn project(
 /// Chooses the reference: the leader, unless it may lack much and another voter lacks less. There always is a
 /// reference, so files that all boards have lost stop no eviction.
 fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, low_mark_bytes: u64) -> NodeId {
-    let eligible = reports.iter().filter(|(_, report)| {
-        report.role() == DiskRole::Voter && !report.is_behind && report.space.missing_bytes.is_some()
-    });
+    let eligible = reports.iter().filter(|(_, report)| report.role() == DiskRole::Voter && !report.is_behind);
     let best = eligible.min_by_key(|(id, report)| {
         let TellRoomResponse { is_checking_blobs, missing_bytes, spare_bytes, .. } = report.space;
         // A full disk is the most likely to lack files that it has yet to find out about.

@@ -76,7 +76,7 @@ pub struct MemberDisk {
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
-    /// The size of the file system; 0 if the node is of an older version, or has its data in memory.
+    /// The size of the file system; 0 if the node has its data in memory.
     pub total_bytes: u64,
     /// The log index up to which the disk has reclaimed the space of all deletions.
     pub reclaimed_index: Index,

@@ -12,7 +12,7 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
-use replica::{Input, levels};
+use replica::Input;
 use tokio::time::Instant;
 
 use super::{
@@ -31,8 +31,6 @@ use super::{
 };
 use crate::{Error, disk::DiskReview};
 
-/// The interval between passes until the cluster's feature level has an expiry clock.
-const STARTUP_PERIOD: Duration = Duration::from_secs(1);
 /// The normal interval between passes.
 pub const PERIOD: Duration = Duration::from_secs(5);
 /// The interval between passes while work is urgent, for example because disks are nearly full.
@@ -85,18 +83,13 @@ impl RetentionTask {
 
     /// Runs one pass, and returns the delay until the next one.
     pub async fn run_pass(&mut self, host: &mut impl Host) -> Result<Duration, Error> {
-        // Below `levels::OBJECTS` there is no expiry clock.
-        let level = host.feature_level();
-        if level < levels::OBJECTS {
-            return Ok(STARTUP_PERIOD);
-        }
         if self.is_view_stale(host) {
             self.refresh_view(host).await?;
         }
 
         let status = host.status();
         let membership = &status.membership;
-        let is_leader = status.settled_leader && level >= levels::BUCKET_RULES;
+        let is_leader = status.settled_leader;
         let is_new_leader = is_leader && !self.leader.has_started;
         if is_new_leader {
             self.leader.has_started = true;
@@ -106,7 +99,7 @@ impl RetentionTask {
         self.record_inflow(host);
 
         let is_joining = is_newcomer(membership, status.id);
-        // A leader of an older version needs a newcomer's capacity too, but does not ask for it.
+        // The leader needs a newcomer's capacity before it promotes it, so the measuring begins at once.
         if is_joining {
             host.request_capacity();
         }
@@ -239,7 +232,7 @@ impl RetentionTask {
         host.disk().allowance.measured(bytes, host.now().into_std());
     }
 
-    /// Takes over the leader's allowance and peak. A leader of an older version reports neither.
+    /// Takes over the leader's allowance and peak. A new leader has none to report yet.
     async fn adopt_leader_report(&mut self, host: &mut impl Host) {
         if host.disk().allowance.left_bytes().is_none() {
             self.estimate_allowance(host);

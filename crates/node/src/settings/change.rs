@@ -13,7 +13,7 @@ use proto::v1::{
     settings_client::SettingsClient,
 };
 use raft::NodeId;
-use replica::{Operation, levels, state::SettingsChange};
+use replica::{Operation, state::SettingsChange};
 use tokio::{task::JoinSet, time::timeout};
 
 use super::validate::{objections, own_address};
@@ -21,7 +21,6 @@ use crate::{
     Error, Node,
     convert::settings::from_wire,
     error::{malformed, rejected},
-    membership::features::require_level,
     objects,
     peers::{StatusPoller, dial_services, shared_endpoint},
     requests::{member, read_barrier},
@@ -35,7 +34,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 pub async fn set(node: &Arc<Node>, settings: SharedSettings, force: bool) -> Result<(), Error> {
     let enabled = settings.clone().enabled();
     check_syntax(&enabled)?;
-    require_level(node, levels::SETTINGS).await?;
 
     // Without a quorum, this fails while it is still certain that nothing was written.
     read_barrier(node).await?;

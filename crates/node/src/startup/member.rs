@@ -27,7 +27,10 @@ use crate::{
     },
     locks::{Locks, expire_leases},
     media::picture_index::build_picture_index,
-    membership::{features::raise_level_when_supported, replacement::replace_failed_voters},
+    membership::{
+        features::{from_floor, raise_level_when_supported},
+        replacement::replace_failed_voters,
+    },
     objects::expire_uploads,
     peers::{Link, watch_for_clones, watch_for_split},
     retention::{enforce_bucket_rules, run_expiry_clock},
@@ -156,10 +159,10 @@ fn run(
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(raise_level_when_supported(node.clone()));
-    tokio::spawn(build_picture_index(node.clone()));
+    tokio::spawn(from_floor(node.clone(), build_picture_index(node.clone())));
     tokio::spawn(expire_uploads(node.clone()));
-    tokio::spawn(enforce_bucket_rules(node.clone()));
-    tokio::spawn(run_expiry_clock(node.clone()));
+    tokio::spawn(from_floor(node.clone(), enforce_bucket_rules(node.clone())));
+    tokio::spawn(from_floor(node.clone(), run_expiry_clock(node.clone())));
     tokio::spawn(record_uses(node.clone()));
     tokio::spawn(publish_local_settings(node.clone()));
     tokio::spawn(expire_leases(node.clone(), services.locks));
@@ -229,7 +232,7 @@ fn limits(node: &Node) -> Limits {
     let log_max_bytes = (space.free_bytes + space.used_bytes) / LOG_DISK_DIVISOR;
     let keep =
         LogLimits { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
-    Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)) }
+    Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)), ..Limits::default() }
 }
 
 fn core_config(node: &Node) -> Config {

@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 use if_addrs::get_if_addrs;
 use proto::v1::Reason;
 use replica::{
-    Operation, WallTime, levels,
+    Operation, WallTime,
     state::{self, AccessChange, AuthorityRecord},
 };
 use rustls::ServerConfig;
@@ -23,7 +23,6 @@ use trust::{UnixSecs, WebAuthority, is_private_address};
 use crate::{
     Error, Node, clock,
     error::not_executed,
-    membership::features::is_active,
     objects,
     requests::{read_barrier, read_state},
 };
@@ -77,24 +76,9 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
         return Ok(());
     }
 
-    // Older members would exit on the entry.
-    if !is_active(node, levels::OBJECTS).await? {
-        return Err(not_executed(
-            Reason::ProtocolVersion,
-            "not all nodes of the cluster know https yet; upgrade them all",
-        ));
-    }
-
-    let name = node.config.cluster_name.as_str();
-    let now = time(node).await?;
-    let new_authority = if is_active(node, levels::HTTPS_ROTATION).await? {
-        WebAuthority::make(name, now)
-    } else {
-        WebAuthority::make_legacy(name, now)
-    };
-
-    let change =
-        Operation::Access(AccessChange::Authority(record_of(&new_authority.map_err(creation_failed)?)));
+    let new =
+        WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(creation_failed)?;
+    let change = Operation::Access(AccessChange::Authority(record_of(&new)));
     // If two nodes create one at the same time, the first in the log wins.
     objects::write(node, change, None).await?;
     read_barrier(node).await?;

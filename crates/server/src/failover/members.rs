@@ -2,8 +2,7 @@
 //! advertisements.
 //!
 //! The node answers each connection with four bytes for each address, and closes it. The service asks once a
-//! second, and keeps the last list while the node is down. An older node has no such socket, and its service
-//! does with an empty list.
+//! second, and keeps the last list while the node is down.
 
 use std::{
     collections::BTreeSet,

@@ -4,7 +4,7 @@
 //! election, so the healthiest board gets the address.
 //!
 //! The holder advertises twice, through two VRRP instances. Multicast reaches every board, also one whose address
-//! is not known or that runs 0.9.0 or older, but Wi-Fi never repeats a lost multicast frame. Unicast is repeated.
+//! is not known, but Wi-Fi never repeats a lost multicast frame. Unicast is repeated.
 
 use std::{collections::BTreeSet, net::Ipv4Addr, path::Path};
 

@@ -16,9 +16,7 @@ use std::{
 };
 
 use config::Config;
-use node::{
-    Node, live_state::settings::AddressService, net, peers::StatusPoller, requests::patient_read_barrier,
-};
+use node::{Node, net, peers::StatusPoller, requests::patient_read_barrier};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
@@ -147,9 +145,7 @@ async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Res
     let mut differed_before = false;
     loop {
         let differs = node::status::is_incomplete(node, &mut poller).await;
-        // A service of an older version counts as absent, and would take `Incomplete` for `Down`.
-        let is_understood = node.settings().service() != AddressService::Absent;
-        is_incomplete.store(differs && differed_before && is_understood, Ordering::Relaxed);
+        is_incomplete.store(differs && differed_before, Ordering::Relaxed);
         differed_before = differs;
         sleep(COMPARE_PAUSE).await;
     }

@@ -28,7 +28,7 @@ use std::{
 use config::{Config, Formation, HostEnv, Request};
 use node::{
     Node,
-    membership::features::is_active,
+    requests::read_barrier,
     security::caller::{Caller, ProvenIdentity},
     startup::{PreparedNode, RunningNode, Stores},
 };
@@ -113,7 +113,7 @@ impl Cluster {
         let cluster = Cluster { nodes, ports: listeners, _dir: dir, _permit: permit };
 
         for index in 0..NODES {
-            let is_ready = async || is_active(cluster.node(index), replica::LEVEL).await.ok()?.then_some(());
+            let is_ready = async || read_barrier(cluster.node(index)).await.ok();
             wait_for("the cluster forms", is_ready).await;
         }
         cluster

@@ -37,7 +37,6 @@ async fn exif_time_is_stored_on_every_write_path() {
     let cluster = Cluster::start().await;
     let at = cluster.roles().await.1[0];
     retry(async || cluster.admin(at).create_bucket("cams").await).await.unwrap();
-    retry(async || cluster.store(at).require_level(6).await).await.unwrap();
     let small = photograph(EXIF, 100);
     let large = photograph(EXIF, 300_000);
 

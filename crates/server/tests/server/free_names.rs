@@ -152,7 +152,6 @@ async fn stor_and_rnto_get_a_free_name() {
 #[tokio::test]
 async fn rename_within_a_bucket_is_one_entry() {
     let cluster = start().await;
-    retry(async || cluster.store(0).require_level(replica::LEVEL).await).await.unwrap();
     let mut ftp = Ftp::log_in(&cluster).await;
     let revision = async |name: &str| {
         retry(async || cluster.admin(0).existing(&key(name)).await).await.unwrap().unwrap().meta.modified

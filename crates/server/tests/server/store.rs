@@ -93,7 +93,6 @@ async fn small_value_larger_than_its_bucket_is_rejected() {
     let rules = BucketRules { keep_s: None, max_bytes: Some(1_000), when_full: WhenFull::DeleteOldest };
     retry(async || cluster.admin(at).set_rules("cams", rules).await).await.unwrap();
     // Apply checks the size from this level on. After a read, this node has applied the rules.
-    retry(async || cluster.store(at).require_level(5).await).await.unwrap();
     retry(async || cluster.admin(at).bucket("cams").await).await.unwrap();
 
     let set = retry(async || cluster.admin(at).set(key("cams/a"), vec![1; 1_001], Condition::Always).await);

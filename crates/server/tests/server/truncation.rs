@@ -14,7 +14,6 @@ async fn half_a_jpeg_is_not_the_newest_on_any_write_path() {
     let cluster = Cluster::start().await;
     let at = cluster.roles().await.1[0];
     retry(async || cluster.admin(at).create_bucket("cams").await).await.unwrap();
-    retry(async || cluster.store(at).require_level(6).await).await.unwrap();
     let (small, large) = (jpeg(100), jpeg(300_000));
     for camera in ["set", "small", "large", "copy"] {
         cluster.write(at, &format!("cams/{camera}/1.jpg"), &large).await.unwrap();

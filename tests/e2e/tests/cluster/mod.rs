@@ -21,6 +21,7 @@ mod logins;
 mod mdns;
 mod membership;
 mod metrics;
+mod old_peer;
 mod ports;
 mod quick_start;
 mod reads;

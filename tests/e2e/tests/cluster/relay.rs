@@ -15,17 +15,6 @@ use proto::v1::upload_request::{End, Header, Part};
 use proto::v1::{self, Outcome, Reason};
 use tokio::task::JoinSet;
 
-/// Waits until every node knows that all features of its version are active.
-async fn await_level(cluster: &Cluster) {
-    let members = cluster.leader_status().await.members;
-    let level = members.iter().filter_map(|member| member.feature_level).max().unwrap();
-    let levels = async || {
-        Vec::from_iter(cluster.statuses().await.into_iter().map(|status| Some(status?.feature_level)))
-    };
-    eventually(20, "the level is active", levels, |levels| levels.iter().all(|known| *known == Some(level)))
-        .await;
-}
-
 /// Returns once all nodes follow `heir`. A transfer is repeated, because a busy machine may miss its timeout.
 async fn make_leader(nodes: &[Kv], heir: usize) {
     let node_id = nodes[heir].status().await.unwrap().node_id;

@@ -153,8 +153,6 @@ async fn old_files_do_not_evict_newer_ones() {
 async fn moved_files_keep_their_age_within_a_bucket() {
     let cluster = Cluster::new("eviction-move", 1, Discovery::Alone).serving_http().serving_ftp();
     let cluster = with_rule(cluster, &["--max", "4500kB"]).await;
-    let level = async || cluster.kv(0).status().await.unwrap().feature_level;
-    eventually(LIMIT_S, "moves are supported", level, |level| *level >= 8).await;
     let key = cluster.access_key("camera", &[]).await;
     let http = &cluster.endpoints(&key)[0];
     cluster.bucket("album").await;

@@ -125,7 +125,7 @@ struct CallBatch {
     now: Instant,
     /// The timestamp of their writes; `None` if not all members support timestamps. Cached, because asking
     /// the kernel whether the clock is synchronized takes a system call.
-    write_time: OnceCell<Option<WallTime>>,
+    write_time: OnceCell<WallTime>,
     /// The writes, as requests to the engine.
     requests: Vec<Request>,
     reads: Vec<PendingRead>,
@@ -211,12 +211,12 @@ impl BatchedCalls {
                     camera_picture: None,
                     started_at,
                 };
-                let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
+                let time = *call_batch.write_time.get_or_init(store::now);
                 let mtime_ns = request.mtime_ns;
 
                 let (WriteTarget { key, condition, session }, value) = convert::parse_set(request)?;
-                let command = batch::set(&self.node, key, value, condition, session, time, mtime_ns);
-                let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
+                let command = batch::set(key, value, condition, session, time, mtime_ns);
+                let command = batch::with_origin(&self.caller, &write.key, time, command);
                 self.queue_write(write, command, call_batch);
             }
             Some(Call::Delete(request)) => {
@@ -228,11 +228,11 @@ impl BatchedCalls {
                     camera_picture: None,
                     started_at,
                 };
-                let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
+                let time = *call_batch.write_time.get_or_init(store::now);
 
                 let WriteTarget { key, condition, session } = convert::parse_delete(request)?;
                 let command = batch::delete(key, condition, session);
-                let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
+                let command = batch::with_origin(&self.caller, &write.key, time, command);
                 self.queue_write(write, command, call_batch);
             }
             Some(Call::Get(request)) => {

@@ -96,7 +96,7 @@ export function dayView(view, folder, params, go) {
   let hasHeadings = false;
   /** @param {Next} [from] */
   async function readPage(from) {
-    // The list works without the hours, which a board with an older version does not know.
+    // The list works without the hours, if they cannot be read.
     if (from === undefined) readHours(folder, day).then(showHours, () => showHours({ firsts: [], after: null }));
     const found = await readWithRetry('/-/day', { in: folder, since: whole.since, until, from });
     if (from === undefined) {

@@ -36,8 +36,7 @@ interface TrashEntry {
   deleted_ms: number | null;
   by: string;
   may_restore: boolean;
-  /** A board with an older version sends none. */
-  rules_warning?: string | null;
+  rules_warning: string | null;
 }
 
 interface Alert {
@@ -99,8 +98,8 @@ interface Responses {
   '/-/cameras': {
     /** `wrong_clock`: the time under which the newest picture is listed, while the camera's clock is wrong. */
     cameras: { folder: string; newest: StoredFile; wrong_clock?: Timed }[];
-    registered?: { name: string; folder: string }[];
-    deleting?: string[];
+    registered: { name: string; folder: string }[];
+    deleting: string[];
     is_indexing?: boolean;
     next: Next;
   };
@@ -122,8 +121,7 @@ interface Responses {
     has_day: boolean;
     earlier: StoredFile | null;
     later: StoredFile | null;
-    /** A board with an older version sends none. */
-    trash_s?: number;
+    trash_s: number;
   };
   '/-/trashes': Trash[];
   '/-/trash': { entries: TrashEntry[]; next: Next };

@@ -32,7 +32,7 @@ impl Shape {
     }
 
     /// Checks that `declared` allows every value of this shape, and names no field that is never sent. It may
-    /// leave fields out, because some are sent only for pages of older versions.
+    /// leave fields out that the page does not read.
     pub fn fits(&self, declared: &Shape) -> Result<(), String> {
         match (self, declared) {
             (Shape::Union(cases), _) => cases.iter().try_for_each(|case| case.fits(declared)),

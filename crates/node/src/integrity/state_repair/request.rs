@@ -5,7 +5,6 @@ use std::time::Duration;
 use proto::v1 as wire;
 use raft::{NodeId, Term};
 use tokio::time::timeout;
-use tonic::Code;
 
 use super::install::StateOffer;
 use crate::{
@@ -52,13 +51,10 @@ pub async fn request_state(
         let first = parts.message().await?;
         Ok((first, Incoming { messages: parts, traffic }))
     });
-    let (first, parts) =
-        response.await.map_err(|_| failure("no answer"))?.map_err(|status: tonic::Status| {
-            match status.code() {
-                Code::Unimplemented => failure("its version of rusty-kv cannot send its state; upgrade it"),
-                _ => failure(status.message()),
-            }
-        })?;
+    let (first, parts) = response
+        .await
+        .map_err(|_| failure("no answer"))?
+        .map_err(|status: tonic::Status| failure(status.message()))?;
 
     let offer = first.and_then(|first| first.offer).ok_or_else(|| failure("an answer without an offer"))?;
     let mark = offer

@@ -200,6 +200,7 @@ impl<S: Store> Cluster<S> {
             term: Term(1),
             leader: None,
             settled_leader: false,
+            level: LEVEL,
             is_too_full_to_follow: false,
             last: LogId::default(),
             durable: 0,
@@ -258,10 +259,6 @@ impl<S: Store> SimulatedHost<'_, S> {
 impl<S: Store> Host for SimulatedHost<'_, S> {
     fn status(&self) -> Arc<EngineStatus> {
         self.status.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        LEVEL
     }
 
     fn is_stopping(&self) -> bool {

@@ -44,23 +44,21 @@ impl Scenario {
 
 #[test]
 fn old_frames_go_before_any_picture_also_from_an_earlier_versions_trash() {
-    for (level, has_alert) in [(LEVEL, false), (levels::TRASH, true)] {
-        let mut scenario = Scenario::at_level(levels::TRASH);
-        scenario.write_blob("cams/0", 0);
-        scenario.write_blob("cams/1", 1);
-        for _ in 0..10 {
-            scenario.write("photos/snapshot", 60_000, PASS_PERIOD_S);
-        }
-        scenario.run(Operation::Level(level));
-
-        scenario.run_pass(7 * 60_000);
-        assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/snapshot"]);
-
-        scenario.run_pass(1);
-        assert_eq!(scenario.names(), ["cams/1", "photos/snapshot"]);
-        assert_eq!(scenario.trashed().len(), 2, "the earliest and the newest stay");
-        assert_eq!(scenario.has_alert("photos"), has_alert);
+    let mut scenario = Scenario::at_level(levels::TRASH);
+    scenario.write_blob("cams/0", 0);
+    scenario.write_blob("cams/1", 1);
+    for _ in 0..10 {
+        scenario.write("photos/snapshot", 60_000, PASS_PERIOD_S);
     }
+    scenario.run(Operation::Level(LEVEL));
+
+    scenario.run_pass(7 * 60_000);
+    assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/snapshot"]);
+
+    scenario.run_pass(1);
+    assert_eq!(scenario.names(), ["cams/1", "photos/snapshot"]);
+    assert_eq!(scenario.trashed().len(), 2, "the earliest and the newest stay");
+    assert!(!scenario.has_alert("photos"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use super::{await_level, make_leader};
+use super::make_leader;
 
 const CHUNK_BYTES: u64 = 200_000;
 /// More than a node buffers on the way to its disk.
@@ -71,7 +71,6 @@ fn value() -> Noise {
 /// Forms the cluster, and makes node 0 its leader.
 async fn start(cluster: Cluster) -> (Cluster, [Kv; 3]) {
     let cluster = cluster.with_slow_timing().formed().await;
-    await_level(&cluster).await;
     let nodes = [0, 1, 2].map(|index| cluster.kv(index));
     make_leader(&nodes, 0).await;
     eventually(20, "the leader accepts writes", || nodes[0].set(b"first", "1"), Result::is_ok).await.unwrap();

@@ -9,7 +9,7 @@ use proto::v1::{self, WriteResult};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::{await_level, make_leader, transact};
+use super::{make_leader, transact};
 
 const TRANSFERS: usize = 3;
 /// A new leader refuses writes until the others have synced its first entry. Several writes must arrive meanwhile.
@@ -54,7 +54,6 @@ async fn plain_writes_get_no_error_across_transfers() {
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
     cluster.nodes.iter_mut().for_each(|node| node.env.extend(slow.env()));
     let cluster = cluster.closed().await;
-    await_level(&cluster).await;
 
     slow.begin();
     let nodes = [0, 1, 2].map(|index| cluster.kv(index));

@@ -7,7 +7,7 @@ use proto::v1::{self, WriteResult};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::{await_level, transact};
+use super::transact;
 
 /// Long enough that a busy machine can still copy the key.
 const TTL: Duration = Duration::from_secs(4);
@@ -25,7 +25,6 @@ async fn expiry_of(kv: &Kv, key: &str) -> Instant {
 #[ignore = "end-to-end"]
 async fn key_and_its_copies_expire() {
     let cluster = Cluster::new("relay-ttl", 3, Discovery::Peers).with_slow_timing().formed().await;
-    await_level(&cluster).await;
     cluster.bucket("docs").await;
     let follower = cluster.kv(cluster.followers(cluster.settled().await)[0]);
     transact(&follower, "lasting", LONG_TTL_S).await.unwrap();
@@ -50,7 +49,6 @@ async fn key_and_its_copies_expire() {
 #[ignore = "end-to-end"]
 async fn waiting_for_a_leader_does_not_shorten_a_time_to_live() {
     let cluster = Cluster::of_three("relay-late-ttl").await;
-    await_level(&cluster).await;
     cluster.cli(&["set", "lasting", "1", "--ttl", &format!("{LONG_TTL_S}s")], 0);
     let index = cluster.followers(cluster.settled().await)[0];
     let follower = cluster.kv(index);

@@ -6,7 +6,7 @@ use e2e::web::{AccessKey, Request};
 use e2e::{Cluster, Discovery, HungSync, client_ok};
 use tokio::task::JoinSet;
 
-use super::{await_level, make_leader};
+use super::make_leader;
 use crate::ftp::protocol::Ftp;
 
 /// The node to which [`Ftp`] connects.
@@ -63,7 +63,6 @@ async fn lagging_follower_serves_no_protocol() {
     let log = HungSync::new(cluster.path(), "raft/");
     cluster.nodes[LAGGING].env.extend(log.env());
     let cluster = cluster.formed().await;
-    await_level(&cluster).await;
     make_leader(&[0, 1, 2].map(|index| cluster.kv(index)), LEADER).await;
 
     let leader = cluster.nodes[LEADER].address();

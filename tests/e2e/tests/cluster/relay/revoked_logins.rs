@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use trust::KeyPair;
 
 use super::deposed_uploads::RunningUpload;
-use super::{await_level, make_leader, transact, upload};
+use super::{make_leader, transact, upload};
 
 const LAGGING: usize = 2;
 const SMALL_BYTES: u64 = 900;
@@ -150,7 +150,6 @@ async fn cluster_with_hung(test: &str, folder: &str) -> (Cluster, HungSync) {
     let disk = HungSync::new(cluster.path(), folder);
     cluster.nodes[LAGGING].env.extend(disk.env());
     let cluster = cluster.closed().await;
-    await_level(&cluster).await;
     make_leader(&[0, 1, 2].map(|index| cluster.kv(index)), 0).await;
     (cluster, disk)
 }
