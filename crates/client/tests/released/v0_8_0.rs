@@ -1,1 +1,0 @@
-//! 0.8.0 added no public item, so the earlier programs cover it.
