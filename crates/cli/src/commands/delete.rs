@@ -43,7 +43,7 @@ pub struct Delete {
     #[arg(long, value_parser = bytes(), conflicts_with = "keys")]
     pub prefix: Option<Bytes>,
     /// Each KEY may be a folder: remove all keys below KEY/, after asking as with --prefix
-    #[arg(short, long, short_alias = 'R', conflicts_with_all = ["prefix", "if_absent", "if_revision"])]
+    #[arg(short, long, visible_short_alias = 'R', conflicts_with_all = ["prefix", "if_absent", "if_revision"])]
     pub recursive: bool,
     /// Exit with 0 even if there is no such key; this does not replace --yes
     #[arg(short, long, conflicts_with_all = ["if_absent", "if_revision"])]

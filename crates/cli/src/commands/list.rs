@@ -30,7 +30,7 @@ pub struct List {
     #[arg(value_parser = bytes())]
     pub prefix: Option<Bytes>,
     /// Show only this many levels below the prefix, and each deeper folder as one line
-    #[arg(short, long, value_name = "N", alias = "max-depth", conflicts_with_all = ["older_than", "newer_than"])]
+    #[arg(short, long, value_name = "N", visible_alias = "max-depth", conflicts_with_all = ["older_than", "newer_than"])]
     pub depth: Option<NonZeroUsize>,
     /// List at most this many keys
     #[arg(long, value_name = "N", allow_negative_numbers = true)]

@@ -58,7 +58,7 @@ pub enum Verb {
     #[command(visible_alias = "cat")]
     Get(get::Get),
     /// Remove keys
-    #[command(visible_alias = "rm", aliases = ["del", "remove"])]
+    #[command(visible_aliases = ["rm", "del", "remove"])]
     Delete(delete::Delete),
     /// List keys in byte order; control characters are shown as \xNN
     #[command(visible_alias = "ls")]

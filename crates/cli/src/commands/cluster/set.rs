@@ -45,7 +45,7 @@ pub struct SetCluster {
     #[arg(long, value_name = "PORT|off", value_parser = parse_port)]
     pub ftp: Option<u32>,
     /// The VRRP router id, if another router uses the last byte of the address; off returns to that
-    #[arg(long, alias = "shared-router-id", value_name = "N|off", value_parser = parse_router_id)]
+    #[arg(long, visible_alias = "shared-router-id", value_name = "N|off", value_parser = parse_router_id)]
     pub router_id: Option<u32>,
     /// Accept an address that is taken or outside the subnet, and a port that is in use
     #[arg(long)]

@@ -28,7 +28,7 @@ pub struct Du {
     #[arg(value_parser = bytes(), value_name = "PREFIX")]
     pub prefixes: Vec<Bytes>,
     /// Show folders down to this many levels below the prefix
-    #[arg(short, long, value_name = "N", alias = "max-depth", default_value_t = 1)]
+    #[arg(short, long, value_name = "N", visible_alias = "max-depth", default_value_t = 1)]
     pub depth: usize,
     /// Show only the total
     #[arg(short, long, conflicts_with = "depth")]

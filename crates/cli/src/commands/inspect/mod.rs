@@ -27,7 +27,7 @@ pub enum Inspect {
     /// Print the version of this program; `status` shows those of the nodes
     Version,
     /// Print the script that completes commands in a shell: source <(rusty-kv completion bash)
-    #[command(alias = "completions", override_usage = "rusty-kv completion <SHELL>")]
+    #[command(visible_alias = "completions", override_usage = "rusty-kv completion <SHELL>")]
     Completion {
         /// The shell that will read the script
         shell: Shell,
