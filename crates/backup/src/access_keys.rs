@@ -109,7 +109,7 @@ impl TableRecord for AccessKey {
             }
 
             let is_present = present.iter().any(|known| known.id == key.id);
-            // Below feature level 5, the cluster itself does not remember revoked ids.
+            // Another cluster knows nothing of the revocation, and neither does one that made it with 0.2.0.
             let is_refused = !is_present && table.is_removed(key, target)
                 || target.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
 

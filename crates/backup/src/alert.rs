@@ -38,14 +38,7 @@ pub async fn report(client: &Client, repository: &Repository, pruned: &PruneRepo
         request.folders.push(clean(&Vec::from_iter(folders).join(", ")));
     }
 
-    let has_losses = !request.backups.is_empty();
-    match client.report_protected(request).await {
-        Ok(false) if has_losses => {
-            progress.warn("protected backups raise no alert until all nodes are upgraded")
-        }
-        Ok(_) => {}
-        Err(error) => {
-            progress.warn(&format!("the alert for protected backups was not updated: {}", error.message))
-        }
+    if let Err(error) = client.report_protected(request).await {
+        progress.warn(&format!("the alert for protected backups was not updated: {}", error.message));
     }
 }

@@ -40,10 +40,7 @@ impl TableRecord for Camera {
             return Ok(0);
         }
 
-        let listed = target.client.list_cameras().await;
-        let Some(listed) = target.if_supported(listed, "the list of cameras was not restored")? else {
-            return Ok(0);
-        };
+        let listed = target.client.list_cameras().await?;
         let present: Vec<String> =
             listed.cameras.into_iter().filter_map(|status| Some(status.camera?.name)).collect();
 

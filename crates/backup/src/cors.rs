@@ -63,17 +63,14 @@ impl TableRecord for SavedCors {
         for SavedCors { bucket, rules, is_partial } in &table.records {
             let cors =
                 v1::BucketCors { bucket: bucket.clone(), rules: rules.iter().cloned().map(rule).collect() };
-            let restored = target.client.restore_cors(cors, target.overwrite && !is_partial).await;
-            match target
-                .if_supported(restored, &format!("the bucket {bucket} does not get its CORS rules"))?
-            {
-                Some(RestoreResult::Kept) if *is_partial => target.progress.message(&format!(
+            match target.client.restore_cors(cors, target.overwrite && !is_partial).await? {
+                RestoreResult::Kept if *is_partial => target.progress.message(&format!(
                     "the bucket {bucket} has different CORS rules now, and keeps them, because only a part of it is restored"
                 )),
-                Some(RestoreResult::Kept) => target.progress.warn(&format!(
+                RestoreResult::Kept => target.progress.warn(&format!(
                     "the bucket {bucket} has different CORS rules now; --overwrite replaces them"
                 )),
-                restored => restored_count += u64::from(restored.is_some()),
+                _ => restored_count += 1,
             }
         }
         Ok(restored_count)

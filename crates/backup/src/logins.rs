@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::v1::{self, Reason};
+use proto::v1;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -102,28 +102,17 @@ impl TableRecord for Login {
         logins.sort_by_key(|login| login.revoked.is_none());
         let revoked = logins.iter().filter(|login| login.revoked.is_some()).count() as u64;
 
-        match client.restore_logins(&logins).await {
-            Err(error) if error.reason == Reason::ProtocolVersion => {
-                if revoked > 0 && !has_own_authority {
-                    progress.warn(&format!(
-                        "{} may be valid here, because some nodes run an older version or are off; upgrade or start \
-                         them, and run this command again",
-                    counted(revoked, "revoked login")
-                ));
-                }
-            }
-            Err(error) => return Err(error),
-            Ok(()) if has_own_authority && logins.is_empty() => {}
-            Ok(()) if has_own_authority => {
-                progress.message(
-                    "this cluster has its own authority, so the logins of the backup are not valid here",
-                );
-            }
-            Ok(()) => progress.warn(&format!(
+        client.restore_logins(&logins).await?;
+        if !has_own_authority {
+            progress.warn(&format!(
                 "logins: {} restored. Those after {} are unknown: see `rusty-kv login list`, and repeat them",
                 counted(revoked, "revocation"),
                 target.known_until
-            )),
+            ));
+        } else if !logins.is_empty() {
+            progress.message(
+                "this cluster has its own authority, so the logins of the backup are not valid here",
+            );
         }
         Ok(revoked)
     }

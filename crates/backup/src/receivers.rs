@@ -4,7 +4,7 @@
 use proto::v1::{self, ReceiverFormat};
 use serde::{Deserialize, Serialize};
 
-use super::table::{RecordTable, RestoreTarget, TableRecord, is_unsupported};
+use super::table::{RecordTable, RestoreTarget, TableRecord};
 use client::{Error, Kind};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +39,7 @@ impl TableRecord for Receiver {
         }
 
         let RestoreTarget { client, progress, .. } = target;
-        let consequence = "the receivers of notifications were not restored";
-        let Some(present) = target.if_supported(client.list_receivers().await, consequence)? else {
-            return Ok(0);
-        };
+        let present = client.list_receivers().await?;
 
         let mut restored_count = 0;
         for saved in table.records.iter().filter(|saved| present.iter().all(|known| known.url != saved.url)) {
@@ -56,7 +53,7 @@ impl TableRecord for Receiver {
                             restored_count += 1;
                             continue;
                         }
-                        Err(error) if error.kind == Kind::Rejected || is_unsupported(&error) => error.message,
+                        Err(error) if error.kind == Kind::Rejected => error.message,
                         Err(error) => return Err(error),
                     },
                 }

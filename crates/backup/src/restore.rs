@@ -112,9 +112,8 @@ impl Restorer<'_> {
             if current_rules.is_none() && self.dry_run {
                 self.progress.message(&format!("would create the bucket {}", bucket.name));
             } else if current_rules.is_none() {
-                let created = self.client.create_bucket_with(&bucket.name, bucket.trash_s > 0).await?;
-                // A cluster that does not support a trash has made none.
-                if created.trash_s > 0 {
+                self.client.create_bucket_with(&bucket.name, bucket.trash_s > 0).await?;
+                if bucket.trash_s > 0 {
                     self.client.set_trash(&bucket.name, bucket.trash_s, false).await?;
                 }
             }

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use proto::v1::{FreezeResponse, Reason};
+use proto::v1::FreezeResponse;
 
 use crate::progress::Progress;
 use client::{Client, Error};
@@ -75,24 +75,4 @@ impl RestoreTarget<'_> {
     pub fn is_same_cluster(&self) -> bool {
         self.client.cluster().is_some_and(|id| id.to_string() == self.origin)
     }
-
-    /// Passes `result` on, unless the cluster lacks the feature: then it warns of the `consequence` and
-    /// returns `None`, so that the cluster still gets its data back.
-    pub fn if_supported<T>(&self, result: Result<T, Error>, consequence: &str) -> Result<Option<T>, Error> {
-        match result {
-            Err(error) if is_unsupported(&error) => {
-                self.progress.warn(&format!(
-                    "{consequence}, because some nodes run an older version or are off; upgrade or start them, and run \
-                     this command again"
-                ));
-                Ok(None)
-            }
-            result => result.map(Some),
-        }
-    }
-}
-
-/// Returns whether an error is taken to mean that the cluster does not support a feature yet.
-pub fn is_unsupported(error: &Error) -> bool {
-    matches!(error.reason, Reason::Busy | Reason::ProtocolVersion)
 }

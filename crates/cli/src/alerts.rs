@@ -13,37 +13,34 @@ use crate::{
     terminal::text::{clean, timestamp},
 };
 
-/// The message for nodes that cannot list alerts. `UPGRADE` is the advice that follows it.
-pub const TOO_OLD: &str = "the nodes that answer run a version without alerts";
-pub const UPGRADE: &str = "on each board, one at a time: sudo apt update && sudo apt install rusty-kv";
 /// The time limit for listing the alerts. It leaves time to ask a second node if the first one hangs.
 const LIST_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The cluster's alerts, or `Ok(None)` if the nodes are too old to have alerts.
-pub type AlertListResult = Result<Option<ListAlertsResponse>, Error>;
+pub type AlertListResult = Result<ListAlertsResponse, Error>;
 
 /// Fetches the alerts from the nodes that answered the survey. Without a client, asks this board's node.
 pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings) -> AlertListResult {
     let timeout = settings.timeout.unwrap_or(Duration::MAX).min(LIST_TIMEOUT);
-    match (client, socket::present()) {
+    let listed = match (client, socket::present()) {
         (Some(client), _) => client.list_alerts(survey, timeout).await,
         (None, Some(socket)) => local_alerts(&socket, timeout).await,
         (None, None) => Err(Error::new(Kind::NotExecuted, "this board's node stopped", socket::START)),
-    }
+    };
+    listed.map(Option::unwrap_or_default)
 }
 
 /// Fetches the alerts for a command that must not fail for lack of them: an error becomes an entry in
-/// `unchecked`. Returns `None` if no member answered the survey, or if the nodes are too old.
+/// `unchecked`. Returns `None` if no member answered the survey.
 pub async fn fetch_best_effort(
     client: Option<&Client>,
     survey: &Survey,
     settings: &Settings,
 ) -> Option<ListAlertsResponse> {
     survey.answers.iter().find(|(_, status)| !status.cluster_id.is_empty())?;
-    fetch(client, survey, settings).await.unwrap_or_else(|error| {
-        let unchecked = vec![format!("all alerts: {}", error.message)];
-        Some(ListAlertsResponse { alerts: Vec::new(), unchecked })
-    })
+    Some(fetch(client, survey, settings).await.unwrap_or_else(|error| ListAlertsResponse {
+        alerts: Vec::new(),
+        unchecked: vec![format!("all alerts: {}", error.message)],
+    }))
 }
 
 /// Returns whether the alert has this effect; false for an alert that this version does not know.

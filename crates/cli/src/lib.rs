@@ -26,7 +26,6 @@
 //! - `files`: bulk transfers between folders and the cluster.
 //! - `exclude`: the patterns of `--exclude`.
 //! - `folders`: keys seen as a tree of folders.
-//! - `eviction_guard`: keeps a bulk move or restore from evicting pictures in an older cluster.
 //! - `lost_blobs`: downloads of blobs that may have no intact copy.
 //!
 //! Output:
@@ -48,7 +47,6 @@ mod connect;
 mod disk_space;
 mod dropouts;
 mod encoding;
-mod eviction_guard;
 mod exclude;
 mod exit;
 mod failover;

@@ -241,8 +241,7 @@ impl ChangedKeys {
         prefixes.find(|prefix| escape(prefix).as_bytes() == *prefix).unwrap_or_default().to_vec()
     }
 
-    /// Returns the `trash restore` command for `prefix`; `None` if the nodes are too old to report their
-    /// time. Such nodes have no trash either.
+    /// Returns the `trash restore` command for `prefix`; `None` if no listing has reported the time.
     fn restore_command(&self, prefix: &[u8]) -> Option<String> {
         // Include the milliseconds, because a script may have written the same key earlier in that second.
         let ms = self.since?.ms;

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 
-use crate::common::fake::{Fake, Order, not_executed};
+use crate::common::fake::{Fake, Order};
 use crate::common::{User, expect};
-use proto::v1::{AccessRole, Reason};
+use proto::v1::AccessRole;
 
 /// Runs a command against `node`, and asserts its exit code. Returns stdout and stderr.
 fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) {
@@ -131,17 +131,6 @@ fn a_lost_answer_repeats_bucket_create_but_not_key_new() {
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera"], 4);
     assert!(stdout.is_empty() && stderr.contains("rusty-kv key list"), "{stderr}");
     assert_eq!(node.state.objects.lock().unwrap().keys.len(), 1);
-}
-
-#[test]
-fn a_member_that_does_not_know_buckets_yet_is_waited_for_and_then_named() {
-    let (user, node) = (User::new("level"), Fake::start());
-    node.order([not_executed(Reason::Busy)]);
-    run(&user, &node, &["bucket", "create", "cams"], 0);
-
-    node.order((0..1_000).map(|_| not_executed(Reason::Busy)));
-    let (_, stderr) = run(&user, &node, &["key", "list"], 3);
-    assert!(stderr.contains("REASON_BUSY") && stderr.contains("the same version"), "{stderr}");
 }
 
 #[test]

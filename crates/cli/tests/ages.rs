@@ -17,7 +17,7 @@ fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) 
 /// Inserts `cams/0` to `cams/9`, each just over that many days old, and `cams/odd`, written by an unset
 /// clock.
 fn insert_ten_days(node: &Fake) {
-    let now = node.state.clock.lock().unwrap().unwrap();
+    let now = *node.state.clock.lock().unwrap();
     for day in 0..10 {
         let key = format!("cams/{day}");
         node.insert(key.as_bytes(), b"12345");
@@ -54,7 +54,7 @@ fn keys_are_listed_and_deleted_by_their_age() {
 fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
     let (user, node) = (User::new("ages-uncertain"), Fake::start());
     insert_ten_days(&node);
-    node.state.clock.lock().unwrap().as_mut().unwrap().certain = false;
+    node.state.clock.lock().unwrap().certain = false;
     node.state.written.lock().unwrap().values_mut().for_each(|written| written.certain = false);
 
     assert_eq!(run(&user, &node, &["list", "--newer-than", "2d"], 0).0, "cams/0\ncams/1\n");
@@ -75,7 +75,7 @@ fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
 fn age_filter_needs_timestamps() {
     let (user, node) = (User::new("ages-old"), Fake::start());
     insert_ten_days(&node);
-    *node.state.clock.lock().unwrap() = None;
+    node.state.written.lock().unwrap().clear();
     let (_, stderr) = run(&user, &node, &["delete", "--prefix", "cams/", "--older-than", "1s", "--yes"], 0);
     assert!(stderr.starts_with("11 keys were left out"), "{stderr}");
     assert_eq!(node.state.data.lock().unwrap().len(), 11);
@@ -86,7 +86,7 @@ fn without_a_certain_clock_all_objects_count_as_too_old() {
     let (user, node) = (User::new("rules-clock"), Fake::start());
     run(&user, &node, &["bucket", "create", "cams"], 0);
     insert_ten_days(&node);
-    *node.state.clock.lock().unwrap() = Some(WallTime { ms: 7, certain: false });
+    *node.state.clock.lock().unwrap() = WallTime { ms: 7, certain: false };
     let keep = |time: &str, code| run(&user, &node, &["bucket", "set", "cams", "--keep", time], code).1;
 
     let stderr = keep("30d", 2);

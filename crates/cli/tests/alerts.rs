@@ -23,16 +23,13 @@ fn raise(node: &Fake, names: &[&str]) {
         node_id: PI3,
     };
     let response = ListAlertsResponse { alerts: names.iter().map(alert).collect(), unchecked: Vec::new() };
-    *node.state.alerts.lock().unwrap() = Some(response);
+    *node.state.alerts.lock().unwrap() = response;
 }
 
 #[test]
 fn exit_code_says_whether_the_cluster_serves() {
     let (user, node) = (User::new("alerts"), leader());
     let run = |code| expect(user.run(&["--addr", &node.addr, "alerts"]), code);
-    assert!(run(5).1.contains("a version without alerts"));
-
-    raise(&node, &[]);
     assert_eq!(run(0), (Vec::new(), "no alerts\n".into()));
 
     raise(&node, &["board-down"]);
@@ -46,12 +43,10 @@ fn exit_code_says_whether_the_cluster_serves() {
 }
 
 #[test]
-fn leader_is_asked_first_unless_it_is_too_old() {
+fn leader_is_asked_first() {
     let (user, leader) = (User::new("alerts-leader"), leader());
     let follower = follower_of(&leader);
     raise(&follower, &["board-down"]);
-    expect(user.run(&["--addr", &follower.addr, "alerts"]), 10);
-    raise(&leader, &[]);
     expect(user.run(&["--addr", &follower.addr, "alerts"]), 0);
 }
 
@@ -59,8 +54,6 @@ fn leader_is_asked_first_unless_it_is_too_old() {
 fn status_and_member_list_show_alerts_and_down_since() {
     let (user, node) = (User::new("alerts-status"), leader());
     let run = |args: &[&str], code| expect(user.run(&[&["--addr", &node.addr], args].concat()), code);
-    assert!(object(run(&["status", "-o", "json"], 0).0).get("alerts").is_none());
-
     raise(&node, &["board-down"]);
     node.state.identity.lock().unwrap().members[2].down_since_ms = Some(SINCE_MS);
     let listed = object(run(&["alerts", "-o", "json"], 10).0);

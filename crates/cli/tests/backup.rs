@@ -261,7 +261,7 @@ fn restore_points_to_older_backups() {
 }
 
 #[test]
-fn revoked_keys_stay_revoked_at_level_4() {
+fn revoked_keys_stay_revoked() {
     let (user, old, new) = (User::new("revoked"), Fake::start(), Fake::start());
     new.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
     let key =
@@ -282,7 +282,6 @@ fn revoked_keys_stay_revoked_at_level_4() {
     let (_, said) = run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(ids(&new), ["RKGOOD"]);
     assert!(said.contains("are unknown: see `rusty-kv key list`"), "{said}");
-    assert!(said.contains("fencing numbers of locks may be lower"), "{said}");
 
     expect(user.shell(&old.addr, "truncate --size 9 */moments/000002-*"), 0);
     let (_, said) = run(&user, &new, &["restore", "--number", "1"], 0);

@@ -7,7 +7,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use proto::v1::{BucketRules, Outcome, Reason};
+use proto::v1::{Outcome, Reason};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::common::{
@@ -175,21 +175,6 @@ fn rejected_pictures_are_kept() {
         let is_kept = spooled_files(&user).iter().any(|file| fs::read(file).unwrap() == b"GIF81\n");
         assert!(is_kept || reason == Reason::Permission);
     }
-}
-
-/// Nodes up to 0.3.0 report a picture that exceeds its bucket like a full disk.
-#[test]
-fn oversized_picture_is_passed_at_older_nodes() {
-    let (user, node) = (User::new("capture-no-space"), node());
-    let rules = BucketRules { max_bytes: 5, ..BucketRules::default() };
-    node.state.objects.lock().unwrap().buckets.insert("cam".into(), rules);
-    *node.state.never_fits.lock().unwrap() = Some(b"GIF81\n".to_vec());
-
-    let capture =
-        Capture::start(&user, &node, &["--every", "200ms"], "echo >> runs; printf GIF8; wc -l < runs");
-    capture.wait_for("tried again every hour");
-    capture.wait_for("stored cam/");
-    assert_eq!(stored_pictures(&node)[0].1, b"GIF82\n");
 }
 
 #[test]

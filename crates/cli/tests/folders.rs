@@ -86,17 +86,6 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
 }
 
 #[test]
-fn compares_values_without_hashes() {
-    let (user, node) = (User::new("upload-old"), Fake::start());
-    *node.state.clock.lock().unwrap() = None;
-    create_files(&user, &["p/1", "p/2", "p/large"]);
-    run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    node.assert_attempts(&take_calls(&node), &["list", "list_buckets", "set", "set", "upload"]);
-    run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    node.assert_attempts(&take_calls(&node), &["get", "get", "list", "list_buckets"]);
-}
-
-#[test]
 fn an_election_in_the_middle_costs_no_file() {
     let (user, node) = (User::new("upload-election"), Fake::start());
     let files: Vec<String> = (0..40).map(|number| format!("p/{number}")).collect();

@@ -173,7 +173,7 @@ fn status_fits_a_terminal_and_is_sorted() {
     drop(identity);
     let advice = "Check its power and its network, then run `sudo rusty-kv doctor` on it. ".repeat(3);
     let alerts = vec![Alert { alert: "board-down".into(), advice: advice.clone(), ..Alert::default() }];
-    *node.state.alerts.lock().unwrap() = Some(ListAlertsResponse { alerts, unchecked: Vec::new() });
+    *node.state.alerts.lock().unwrap() = ListAlertsResponse { alerts, unchecked: Vec::new() };
 
     let shown = user.terminal(&node.addr, "status", "", 0);
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");

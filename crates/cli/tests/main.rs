@@ -10,6 +10,7 @@ mod benchmark;
 mod capture;
 mod common;
 mod files;
+mod floor;
 mod folders;
 mod habits;
 mod hints;

@@ -141,10 +141,10 @@ fn every_node_that_answers_cuts_its_log() {
 fn boards_that_cannot_verify_their_images_are_named() {
     let (user, leader) = (User::new("scrub"), leader());
     let _follower = follower_of(&leader);
-    // Like the first release, the fake nodes cannot scrub.
-    let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "scrub"]), 3);
+    // The fake nodes lack the call.
+    let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "scrub"]), 5);
     assert!(stdout.is_empty(), "stdout is for data");
-    for part in ["pi1: ", "pi2: ", "its version cannot verify files", "pi3: not asked: "] {
+    for part in ["pi1: ", "pi2: ", "not implemented", "pi3: not asked: "] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }
 }

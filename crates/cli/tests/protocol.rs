@@ -596,6 +596,7 @@ fn status_asks_every_member_and_shows_those_that_are_gone() {
             addresses: vec![addr.clone()],
             voter: true,
             last_contact_ms: contact(n),
+            feature_level: Some(rules::floor::LEVEL),
             ..Default::default()
         };
         nodes.iter().enumerate().map(member).collect::<Vec<_>>()

@@ -25,7 +25,7 @@ struct Card {
 impl Card {
     fn new() -> Card {
         let node = Fake::start();
-        *node.state.clock.lock().unwrap() = hours_ago(0);
+        *node.state.clock.lock().unwrap() = hours_ago(0).unwrap();
         node.state.identity.lock().unwrap().low_mark_bytes = 100 * MIB;
         node.state.identity.lock().unwrap().free_bytes = 200 * MIB;
 
@@ -239,11 +239,8 @@ fn move_stops_when_a_second_copy_is_refused() {
 
 #[test]
 fn full_card_does_not_stop_a_move_or_copy_that_needs_no_space() {
-    for (level, bytes, max_bytes, code) in
-        [(8, 70_000, 0, 0), (9, 2_000, 0, 0), (9, 60_000, 0, 0), (8, 60_000, 0, 5), (9, 70_000, 100_000, 5)]
-    {
+    for (bytes, max_bytes, code) in [(2_000, 0, 0), (60_000, 0, 0), (70_000, 0, 0), (70_000, 100_000, 5)] {
         let card = Card::new();
-        card.node.state.identity.lock().unwrap().feature_level = level;
         card.node.insert(b"docs/old/1", &vec![0; bytes]);
         card.node.state.written.lock().unwrap().insert(b"docs/old/1".into(), hours_ago(50).unwrap());
         card.node.insert(b"cams/new", &vec![0; 70_000]);
@@ -251,22 +248,6 @@ fn full_card_does_not_stop_a_move_or_copy_that_needs_no_space() {
 
         card.run("cp docs/old/ cams/copy/", code);
         card.run("mv docs/old/ cams/old/", code);
-    }
-}
-
-#[test]
-fn bulk_commands_stop_by_themselves_before_an_old_node_evicts() {
-    for (level, code, files) in [(8, 5, 27), (9, 0, 40)] {
-        let card = Card::new();
-        card.node.state.identity.lock().unwrap().feature_level = level;
-        card.node.state.identity.lock().unwrap().free_bytes = 150 * MIB;
-        (10..50).for_each(|number| card.node.insert(format!("cams/a/{number}").as_bytes(), &[0; 60_000]));
-        assert_says(&card.run("mv cams/a/ cams/b/", code), &[&format!("moved {files} keys")]);
-
-        card.set_entries(
-            (10..50).map(|number| TrashEntry { size: 60_000, ..entry(&format!("cams/c/{number}"), 1) }),
-        );
-        assert_says(&card.run("trash restore cams/c/", code), &[&format!("restored {files} files")]);
     }
 }
 

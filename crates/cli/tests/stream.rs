@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::fake::{Fake, Order, not_executed};
+use crate::common::fake::{Fake, Order};
 use crate::common::timing::{growing_timeouts, open_connections};
-use client::{Client, Deleted, Kind, Options, Reason, Targets, Value, Written, parse_peers};
+use client::{Client, Deleted, Kind, Options, Targets, Value, Written, parse_peers};
 use prost::bytes::Bytes;
 use tokio::task::JoinSet;
 
@@ -233,17 +233,4 @@ async fn calls_that_flow_control_holds_back_are_not_executed() {
             break;
         }
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_knows_no_stream_gets_unary_calls() {
-    let node = Fake::start();
-    node.state.supports_call_stream.store(false, Ordering::Relaxed);
-    let client = client(&[&node], options(TIMEOUT)).await;
-    client.set(b"k", "v", None).await.unwrap();
-    node.order([not_executed(Reason::NoLeader)]);
-    assert_eq!(inline_bytes(client.get(b"k").await.unwrap()), b"v");
-    client.delete(b"k", None).await.unwrap();
-    node.assert_calls(&["set", "get", "get", "delete"]);
-    assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 0);
 }

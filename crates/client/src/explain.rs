@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use discovery::Peer;
-use proto::v1::{Outcome, Reason};
+use proto::v1::{Outcome, Reason, StatusResponse};
+use rules::floor;
 
 use crate::error::{Error, Kind};
 use crate::fault::Fault;
@@ -246,6 +247,53 @@ pub fn permanent_failure(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> 
     locked_out(failures).or_else(|| only_recovered(failures)).or_else(|| all_foreign(failures))
 }
 
+/// Returns an error if waiting cannot help because of the nodes in `too_old`: no newer node has answered, and
+/// either no address is silent, or the silent nodes could not form a quorum.
+pub(crate) fn only_too_old(
+    too_old: &BTreeMap<Peer, StatusResponse>,
+    failures: &BTreeMap<Peer, NodeError>,
+) -> Option<Error> {
+    let has_usable_node = failures.values().any(|failure| matches!(failure, NodeError::Refused(..)));
+    let has_silent_node = failures.values().any(|failure| matches!(failure, NodeError::Unreachable(_)));
+    if has_usable_node || has_silent_node && !prevent_quorum(too_old) {
+        return None;
+    }
+    too_old.values().next().map(too_old_error)
+}
+
+/// Adds the nodes in `too_old` to the error of a request that has run out of time. They replace its cause if the
+/// other voters are too few for a quorum.
+pub(crate) fn with_too_old(mut error: Error, too_old: &BTreeMap<Peer, StatusResponse>) -> Error {
+    if let Some(status) = too_old.values().next()
+        && prevent_quorum(too_old)
+    {
+        return too_old_error(status);
+    }
+
+    for status in too_old.values() {
+        let text = floor::too_old(&status.name, &status.version);
+        if !error.message.contains(&text) {
+            error.message += &format!("; {text}");
+        }
+    }
+    error
+}
+
+/// Whether the voters that are not in `too_old` are too few for a quorum, by the membership of every old node.
+fn prevent_quorum(too_old: &BTreeMap<Peer, StatusResponse>) -> bool {
+    let old_ids: BTreeSet<u64> = too_old.values().map(|status| status.node_id).collect();
+    too_old.values().all(|status| {
+        let voters = || status.members.iter().filter(|member| member.voter);
+        voters().filter(|voter| !old_ids.contains(&voter.node_id)).count() < quorum(voters().count())
+    })
+}
+
+fn too_old_error(status: &StatusResponse) -> Error {
+    let next = format!("if the whole cluster is that old: {}", floor::UPGRADE_STEP);
+    Error::new(Kind::NotExecuted, floor::too_old(&status.name, &status.version), next)
+        .because(Reason::ProtocolVersion)
+}
+
 /// Returns an error if a board answers on which `cluster recover` was run, and no board of the old cluster
 /// does.
 fn only_recovered(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
@@ -297,7 +345,7 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         Reason::BlobMissing => "start the nodes that are down: one of them may hold the value",
         Reason::Unreadable => "try again, and look at the disk of that node: `sudo rusty-kv doctor` there",
         Reason::KeySize => "a key must have 1 to 4096 bytes",
-        Reason::ProtocolVersion => "install the same version on client and nodes",
+        Reason::ProtocolVersion => "upgrade, so that this program and all nodes have the same version",
         Reason::Busy => "wait until it is done (`rusty-kv member list` shows it), then try again",
         Reason::NotAMember | Reason::UnknownNode => {
             "`rusty-kv member list` shows the members and the nodes that could become one"
@@ -349,23 +397,9 @@ fn plural(n: usize) -> &'static str {
     if n == 1 { "" } else { "s" }
 }
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `RequestKind`")]
-pub use RequestKind as Errand;
-
-#[deprecated(note = "renamed to `no_answer`")]
-pub fn nobody_at(survey: &Survey) -> Error {
-    no_answer(survey)
-}
-
-#[deprecated(note = "renamed to `permanent_failure`")]
-pub fn hopeless(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
-    permanent_failure(failures)
-}
-
 #[cfg(test)]
 mod tests {
-    use proto::v1::{Member, Role, StatusResponse};
+    use proto::v1::{Member, Role};
 
     use super::*;
 
@@ -383,6 +417,7 @@ mod tests {
             node_id: id,
             name: format!("pi{id}"),
             voter: true,
+            feature_level: Some(rules::floor::LEVEL),
             last_contact_ms: Some(0),
             ..Member::default()
         };

@@ -442,27 +442,6 @@ fn needs_zone(address: &SocketAddr) -> bool {
     matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
 }
 
-#[deprecated(note = "renamed to `all_addresses`")]
-pub async fn everybody(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
-    all_addresses(wanted, time).await
-}
-
-#[deprecated(note = "renamed to `reachable_login`")]
-pub async fn in_reach(
-    logins: Vec<Login>,
-    given: Option<&[Peer]>,
-    cache: Option<&AddressCache>,
-    time: Duration,
-) -> Result<Option<Login>, Error> {
-    reachable_login(logins, given, cache, time).await
-}
-
-#[deprecated(note = "renamed to `ambiguous_cluster`")]
-#[doc(hidden)]
-pub fn several(clusters: &[KnownCluster]) -> Error {
-    ambiguous_cluster(clusters)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

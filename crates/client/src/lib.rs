@@ -23,9 +23,9 @@
 //! - A dead node (no answer, no reset) costs a client about a second, and only once. A slow link is not
 //!   taken for a dead one.
 //! - Every node has to identify itself before it is used. Nodes of another cluster are never used, whatever
-//!   address they have taken over.
+//!   address they have taken over. Neither are nodes that are too old, except in a survey or a stale snapshot,
+//!   and in calls that name their node.
 //! - Small calls share one stream per connection, many at a time, whichever clone of a [`Client`] makes them.
-//!   A node that does not support the stream gets unary calls.
 //! - Memory use does not grow with the size of a value or the length of a listing.
 //! - A downloaded file appears under its name only after its hash was verified. Whatever is downloaded into a
 //!   [`Folder`] stays in it.
@@ -39,7 +39,6 @@ mod backup;
 mod client;
 mod cluster_id;
 mod connection;
-mod deprecated;
 mod error;
 #[doc(hidden)]
 pub mod explain;
@@ -68,7 +67,6 @@ pub use admin::{
 pub use backup::{Snapshot, SnapshotError};
 pub use client::{Client, Deleted, Targets, Value, Written};
 pub use cluster_id::ClusterId;
-pub use deprecated::*;
 pub use discovery::{Peer, parse_peers};
 pub use error::{Error, Kind};
 pub use fault::NodeError;
@@ -94,7 +92,7 @@ pub use transfer::{
 };
 pub use view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, Verdict};
 
-// Only the command line needs the hidden items. They were released, so they stay public and compatible.
+// Only the command line needs the hidden items.
 #[doc(hidden)]
 pub use {
     admin::alerts::local_alerts, backup::SavedValue, cluster_id::matches_cluster, fault::Effect,

@@ -125,8 +125,7 @@ impl Client {
         }
     }
 
-    /// Returns the time until a key expires. Returns `None` if the key is permanent or absent, or if the
-    /// leader is older than 0.6.0.
+    /// Returns the time until a key expires. Returns `None` if the key is permanent or absent.
     pub async fn time_to_live(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };

@@ -3,8 +3,6 @@
 
 pub mod details;
 pub mod failover;
-#[deprecated(note = "moved to `rules::names`")]
-pub mod names;
 pub mod settings;
 
 /// Version 1 of the wire protocol. Generated: nothing is written by hand here.

@@ -49,7 +49,7 @@ pub const EXISTS_SAME: &str = " with this size and modification time";
 /// Follows `EXISTS` if the existing object differs from the uploaded one.
 pub const EXISTS_DIFFERENT: &str = " with another size or modification time";
 
-/// A camera whose `silent_after_s` is at least this is not watched. Older nodes simply wait that long.
+/// A camera whose `silent_after_s` is at least this is not watched.
 pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
 
 /// Returns the time without a picture after which a camera counts as silent; `None` if it is not watched.

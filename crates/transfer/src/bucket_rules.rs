@@ -3,7 +3,7 @@
 //! The cluster decides by itself what it deletes, and when. This predicts it, as exactly as the dates of the
 //! objects allow.
 
-use client::{Client, Error, Kind, Reason};
+use client::{Client, Error, Kind};
 use proto::v1::{self, BucketRules, WhenFull};
 use rules::cli_values::Retention;
 
@@ -28,8 +28,6 @@ pub struct RuleChangeLoss {
 /// Returns the buckets that this user may see. A cluster that rejects the call counts as having none.
 pub async fn buckets(client: &Client) -> Result<Vec<v1::Bucket>, Error> {
     match client.list_buckets().await {
-        // A cluster has no buckets while a member is of the first release.
-        Err(error) if matches!(error.reason, Reason::ProtocolVersion | Reason::Busy) => Ok(Vec::new()),
         Err(error) if error.kind == Kind::Rejected => Ok(Vec::new()),
         result => result,
     }

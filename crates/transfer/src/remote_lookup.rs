@@ -72,11 +72,11 @@ impl RemoteLookup {
     }
 }
 
-/// Returns whether a listed value has this hash. Fetches the value if the listing has no hash for it.
+/// Returns whether a value has this hash. Fetches the value if `item` has no hash, like a small one that is known
+/// only from the answer to a write.
 pub async fn has_hash(client: &Client, item: &Item, hash: [u8; 32]) -> Result<bool, Error> {
     Ok(match item.hash {
         Some(listed) => listed == hash,
-        // Nodes of earlier versions list no hashes of small values.
         None => {
             matches!(client.get(&item.key).await?, Some(Value::Inline(_, value)) if blake3::hash(&value) == hash)
         }

@@ -2,11 +2,10 @@
 //! exit codes as `doctor`.
 
 use client::{Error, Kind, view::ClusterView};
-use proto::v1::Reason;
 use rules::health::Effect;
 
 use crate::{
-    alerts::{TOO_OLD, UPGRADE, fetch, has_effect, report},
+    alerts::{fetch, has_effect, report},
     exit::Exit,
     json_output,
     settings::Settings,
@@ -29,8 +28,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
         None => {}
     }
 
-    let too_old = || Error::new(Kind::Rejected, TOO_OLD, UPGRADE).because(Reason::ProtocolVersion);
-    let response = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
+    let response = fetch(client.as_ref(), &survey, settings).await?;
     let printed = if console.is_json() {
         console.object(&json_output::Alerts::from(&response))
     } else {

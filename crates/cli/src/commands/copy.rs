@@ -13,7 +13,6 @@ use crate::{
     bucket_hint,
     connect::connect,
     disk_space,
-    eviction_guard::{EvictionGuard, stored_again_below},
     exit::Exit,
     files::{
         eviction::{self, DatedFile, EvictingBuckets, IncomingFile},
@@ -29,16 +28,18 @@ use crate::{
         target::{TargetKey, differ},
     },
     settings::Settings,
-    survey::SURVEY_TIMEOUT,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
     undo::{ChangedKeys, must_ask},
 };
-use client::{
-    Client, ClusterView, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written,
-};
+use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written};
 use proto::v1::Reason;
 
 const CONCURRENT_COPIES_MAX: usize = 16;
+/// Values below this size are tiny. Whether a copy shares a tiny value depends on when the value was written,
+/// which a listing does not show.
+const TINY_BYTES: u64 = 4 << 10;
+/// Up to this total, copies of tiny values count as shared, so that a few can be copied on a full card.
+const TINY_GRACE_BYTES: u64 = 4 << 20;
 /// How many times to try copying a key that keeps being written meanwhile.
 const ATTEMPTS_MAX: u32 = 8;
 
@@ -51,7 +52,7 @@ pub struct Copy {
     #[arg(value_parser = bytes())]
     pub to: Bytes,
     /// FROM may be a folder without a trailing slash; if TO has one, the folder keeps its name below TO
-    #[arg(short, long, short_alias = 'R')]
+    #[arg(short, long, visible_short_alias = 'R')]
     pub recursive: bool,
     /// Proceed even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
     #[arg(long)]
@@ -248,10 +249,6 @@ async fn copy_prefix(
         return Ok(Exit::Done);
     }
 
-    let leaves_copies = options.action == CopyAction::Move && has_trash(&client, from).await;
-    let mut eviction_guard =
-        if leaves_copies { EvictionGuard::budget(&client).await } else { EvictionGuard::default() };
-
     let mut tasks = JoinSet::new();
     let mut tally = CopyTally::default();
     let mut result: Result<(), Error> = async {
@@ -264,7 +261,6 @@ async fn copy_prefix(
         while let Some(page) = listing.next_page().await? {
             tally.replaced.listed_at(listing.now());
             for item in page {
-                eviction_guard.take(item.meta.size)?;
                 if tasks.len() >= CONCURRENT_COPIES_MAX
                     && let Some(joined) = tasks.join_next().await
                 {
@@ -391,7 +387,7 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAct
 
     let copied_files: &[DatedFile] = if action == CopyAction::Copy { &files } else { &[] };
     let copied_sizes = copied_files.iter().map(|file| file.bytes);
-    let shared_min_bytes = stored_again_below(feature_level(client).await, copied_sizes);
+    let shared_min_bytes = stored_again_below(copied_sizes);
     let describe = |file: DatedFile| IncomingFile { bucket, file, needs_disk: file.bytes < shared_min_bytes };
     let incoming: Vec<_> = files.into_iter().map(describe).collect();
 
@@ -411,14 +407,11 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAct
     }
 }
 
-/// Returns whether `prefix` is in a bucket with a trash; false if the buckets cannot be listed.
-async fn has_trash(client: &Client, prefix: &[u8]) -> bool {
-    let buckets = crate::folders::buckets_for_hint(client).await.unwrap_or_default();
-    crate::folders::bucket_of(&buckets, prefix).is_some_and(|bucket| bucket.trash_s > 0)
-}
-
-async fn feature_level(client: &Client) -> u32 {
-    ClusterView::of(&client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await).feature_level
+/// Returns the size below which a value may be stored again, or 0 if all values count as shared. `copied` has the
+/// sizes of the values that are copied rather than moved, because the nodes guard only moves.
+fn stored_again_below(copied: impl Iterator<Item = u64>) -> u64 {
+    let tiny_bytes: u64 = copied.filter(|bytes| *bytes < TINY_BYTES).sum();
+    if tiny_bytes > TINY_GRACE_BYTES { TINY_BYTES } else { 0 }
 }
 
 /// Reads a key's current metadata and the hash of its value. Returns `None` if the key does not exist.
@@ -503,4 +496,18 @@ async fn copy_key(
 
     let message = format!("{} keeps changing", escape(from));
     Err(Error::new(Kind::NotExecuted, message, "try again when nobody writes to it").because(Reason::Changed))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::repeat_n;
+
+    use super::*;
+
+    #[test]
+    fn many_tiny_copies_count_as_new_data() {
+        assert_eq!(stored_again_below(repeat_n(2_048, 2_048)), 0);
+        assert_eq!(stored_again_below(repeat_n(2_048, 2_049)), 4_096);
+        assert_eq!(stored_again_below(repeat_n(4_096, 10_000)), 0);
+    }
 }

@@ -169,11 +169,7 @@ impl SyncedFolder<'_> {
 
 /// Fails unless the cluster accepts the client's login.
 async fn check_login(client: &Client) -> Result<(), Error> {
-    match client.clone().for_transfer().who_am_i().await {
-        // Nodes of earlier versions lack this call, but they have accepted the login.
-        Err(error) if error.reason == Reason::ProtocolVersion => Ok(()),
-        result => result.map(drop),
-    }
+    client.clone().for_transfer().who_am_i().await.map(drop)
 }
 
 /// Returns whether the client uses one of `logins`, and its cluster accepts that within [`ONLY_LOGIN_WAIT`].

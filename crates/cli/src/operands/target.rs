@@ -118,10 +118,6 @@ async fn look_up(client: &Client, key: &[u8]) -> Result<(TargetKey, bool), Error
     let first = listing.next_page().await?.and_then(|page| page.into_iter().next());
     let has_keys_with_prefix = first.is_some();
 
-    let mut old = first.filter(|item| item.key == key);
-    // The first release lists no hashes of small values, and after the write it is too late.
-    if let Some(old) = &mut old {
-        old.hash = hash_of(client, old).await;
-    }
+    let old = first.filter(|item| item.key == key);
     Ok((TargetKey { key: key.to_vec(), old, listed_at: listing.now() }, has_keys_with_prefix))
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -93,17 +93,13 @@ pub struct State {
     /// The answer to status requests, which also decides whether the node acts as the leader.
     pub identity: Mutex<v1::StatusResponse>,
     pub data: Mutex<Data>,
-    /// The answer to `ListAlerts`; `None` imitates an earlier version, which lacks that call.
-    pub alerts: Mutex<Option<v1::ListAlertsResponse>>,
-    /// The time that writes are dated with, which does not advance by itself. `None` imitates an earlier
-    /// version, which lists neither times nor hashes, and cannot copy.
-    pub clock: Mutex<Option<v1::WallTime>>,
+    pub alerts: Mutex<v1::ListAlertsResponse>,
+    /// The time that writes are dated with, which does not advance by itself.
+    pub clock: Mutex<v1::WallTime>,
     /// The time at which each key was last written.
     pub written: Mutex<BTreeMap<Vec<u8>, v1::WallTime>>,
     /// The times to live that values were written with.
     pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
-    /// A value that `Set` always refuses for lack of space.
-    pub never_fits: Mutex<Option<Vec<u8>>>,
     /// A value that another client stores under the key of the next write, just before that write.
     pub rival_value: Mutex<Option<Vec<u8>>>,
     /// The keys whose large values wait just before they are stored, as on a slow link. Each such upload
@@ -129,8 +125,6 @@ pub struct State {
     pub polls_to_catch_up: AtomicUsize,
     /// The node that takes over when this one transfers the leadership.
     pub successor: Mutex<Option<Arc<State>>>,
-    /// Whether the node implements `Kv.Calls`, the stream of calls.
-    pub supports_call_stream: AtomicBool,
     /// How many streams of calls have been opened so far.
     pub streams_opened: AtomicUsize,
     /// How many streams of calls are open now.
@@ -198,16 +192,16 @@ impl Fake {
             name: format!("pi{}", addr.port()),
             cluster_name: "home".into(),
             cluster_id: vec![0xab; 16].into(),
+            feature_level: rules::floor::LEVEL,
             ..Default::default()
         };
         let state = Arc::new(State {
             identity: Mutex::new(identity),
             data: Mutex::default(),
             alerts: Mutex::default(),
-            clock: Mutex::new(Some(CLOCK)),
+            clock: Mutex::new(CLOCK),
             written: Mutex::default(),
             ttls_s: Mutex::default(),
-            never_fits: Mutex::default(),
             rival_value: Mutex::default(),
             held_uploads: tokio::sync::watch::Sender::new(Vec::new()),
             orders: Mutex::default(),
@@ -221,7 +215,6 @@ impl Fake {
             polls_to_catch_up: AtomicUsize::new(1),
             successor: Mutex::default(),
             arrived: sender,
-            supports_call_stream: AtomicBool::new(true),
             streams_opened: AtomicUsize::new(0),
             streams_open: AtomicUsize::new(0),
             revision: Mutex::new(0),
@@ -323,9 +316,8 @@ impl State {
         };
 
         data.insert(key.to_vec(), (meta.clone(), value.to_vec()));
-        if let Some(now) = *self.clock.lock().unwrap() {
-            self.written.lock().unwrap().insert(key.to_vec(), now);
-        }
+        let now = *self.clock.lock().unwrap();
+        self.written.lock().unwrap().insert(key.to_vec(), now);
         meta
     }
 
@@ -429,10 +421,6 @@ impl Service {
     ) -> Result<v1::SetResponse, Status> {
         let stamp = self.0.record_stamp(request.session);
         let order = self.0.obey(order).await?;
-        if self.0.never_fits.lock().unwrap().as_deref() == Some(&request.value[..]) {
-            return Err(refusal(Outcome::NotExecuted, Reason::NoRoom, ""));
-        }
-
         let (result, meta) =
             self.0.execute_once(stamp, || self.0.put(&request.key, &request.value, &request.condition));
         match order {
@@ -567,6 +555,7 @@ pub fn member(node_id: u64, name: &str, kind: MemberKind, address: &str) -> v1::
         kind: kind.into(),
         last_contact_ms: Some(10),
         lag: Some(0),
+        feature_level: Some(rules::floor::LEVEL),
         ..Default::default()
     }
 }
@@ -632,10 +621,6 @@ impl Kv for Service {
         &self,
         request: Request<Streaming<v1::CallRequest>>,
     ) -> Result<Response<Self::CallsStream>, Status> {
-        if !self.0.supports_call_stream.load(Ordering::Relaxed) {
-            return Err(Status::unimplemented("no such method"));
-        }
-
         let (answers, stream) = tokio::sync::mpsc::channel(1);
         self.0.streams_opened.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(serve_call_stream(self.clone(), request.into_inner(), answers));
@@ -647,7 +632,7 @@ impl Kv for Service {
     async fn list(&self, request: Request<v1::ListRequest>) -> Result<Response<Self::ListStream>, Status> {
         let order = self.0.enter("list").await?;
         let items = self.0.items(&request.into_inner());
-        let now = *self.0.clock.lock().unwrap();
+        let now = Some(*self.0.clock.lock().unwrap());
         let pages =
             items.chunks(PAGE_KEYS).map(|page| Ok(v1::ListResponse { items: page.to_vec(), now })).collect();
         Ok(Response::new(stream(pages, order, 0)))

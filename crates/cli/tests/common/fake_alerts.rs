@@ -11,6 +11,6 @@ impl Alerts for Service {
         &self,
         _: Request<ListAlertsRequest>,
     ) -> Result<Response<ListAlertsResponse>, Status> {
-        self.0.alerts.lock().unwrap().clone().map(Response::new).ok_or_else(|| Status::unimplemented(""))
+        Ok(Response::new(self.0.alerts.lock().unwrap().clone()))
     }
 }

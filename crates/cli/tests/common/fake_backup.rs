@@ -1,4 +1,4 @@
-//! The fake node's service `Backup`. It imitates feature level 4, and restores only small values.
+//! The fake node's service `Backup`. It restores only small values.
 
 use std::time::Duration;
 
@@ -87,13 +87,13 @@ impl backup_server::Backup for Service {
         Ok(Response::new(v1::CompleteBackupResponse {}))
     }
 
-    /// Notes the report for the test, but answers that it is unimplemented, like a node of version 0.4.
+    /// Notes the report for the test.
     async fn report_protected(
         &self,
         request: Request<v1::ReportProtectedRequest>,
     ) -> Reply<v1::ReportProtectedResponse> {
         self.0.objects.lock().unwrap().backup_report = Some(request.into_inner());
-        Err(tonic::Status::unimplemented(""))
+        Ok(Response::new(v1::ReportProtectedResponse { recorded: true }))
     }
 
     async fn restore_keys(&self, request: Request<v1::RestoreKeysRequest>) -> Reply<v1::RestoreKeysResponse> {
@@ -131,10 +131,10 @@ impl backup_server::Backup for Service {
     }
 
     async fn restore_cors(&self, _: Request<v1::RestoreCorsRequest>) -> Reply<v1::RestoreCorsResponse> {
-        Err(Status::unimplemented("level 6"))
+        Err(Status::unimplemented(""))
     }
 
     async fn raise_fence(&self, _: Request<v1::RaiseFenceRequest>) -> Reply<v1::RaiseFenceResponse> {
-        Err(Status::unimplemented("level 5"))
+        Ok(Response::new(v1::RaiseFenceResponse {}))
     }
 }

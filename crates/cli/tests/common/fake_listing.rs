@@ -9,11 +9,9 @@ use super::fake::{State, refusal};
 pub const CLOCK: v1::WallTime = v1::WallTime { ms: 1_798_761_599_000, certain: true };
 
 impl State {
-    /// Returns the keys that a listing asks for. A node without a clock imitates an earlier version, and
-    /// returns neither times nor hashes.
+    /// Returns the keys that a listing asks for.
     pub fn items(&self, request: &v1::ListRequest) -> Vec<Item> {
         let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
-        let is_old_version = self.clock.lock().unwrap().is_none();
         let written = self.written.lock().unwrap();
         let data = self.data.lock().unwrap();
 
@@ -22,8 +20,8 @@ impl State {
         let item = |(key, (meta, value)): (&Vec<u8>, &(v1::Meta, Vec<u8>))| Item {
             key: key.clone().into(),
             meta: Some(meta.clone()),
-            written: if is_old_version { None } else { written.get(key).copied() },
-            hash: if request.hashes && !is_old_version {
+            written: written.get(key).copied(),
+            hash: if request.hashes {
                 blake3::hash(value).as_bytes().to_vec().into()
             } else {
                 Default::default()
@@ -32,13 +30,8 @@ impl State {
         entries.take(limit).map(item).collect()
     }
 
-    /// Copies a value if its source still has the requested revision. A node without a clock imitates an
-    /// earlier version, which lacks this call.
+    /// Copies a value if its source still has the requested revision.
     pub fn copy(&self, request: &v1::CopyRequest) -> Result<(WriteResult, Option<v1::Meta>), Status> {
-        if self.clock.lock().unwrap().is_none() {
-            return Err(Status::unimplemented("no such method"));
-        }
-
         let source = self.data.lock().unwrap().get(&request.from[..]).cloned();
         match source.filter(|(meta, _)| meta.modify_revision == request.revision) {
             Some((_, value)) => Ok(self.put(&request.to, &value, &request.condition)),

@@ -31,7 +31,7 @@ impl Trash for Service {
         let request = request.into_inner();
         let mut entries = self.0.trashes.lock().unwrap().entries.clone();
         entries.retain(|entry| entry.key.starts_with(&request.prefix) && entry.id > request.after_id);
-        Ok(Response::new(v1::ListTrashEntriesResponse { entries, now: *self.0.clock.lock().unwrap() }))
+        Ok(Response::new(v1::ListTrashEntriesResponse { entries, now: Some(*self.0.clock.lock().unwrap()) }))
     }
 
     async fn restore_trash_entries(

@@ -5,9 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use discovery::Peer;
-use proto::v1::{ListAlertsRequest, ListAlertsResponse, Reason, Role, alerts_client::AlertsClient};
+use proto::v1::{ListAlertsRequest, ListAlertsResponse, Role, alerts_client::AlertsClient};
 use tokio::time::Instant;
-use tonic::Code;
 
 use crate::client::Client;
 use crate::connection::attempt::call_until;
@@ -24,7 +23,7 @@ impl Client {
     /// Lists the alerts that this user may see, the most severe first.
     ///
     /// Asks the members that answered [`Client::survey`], beginning with the leader, and ends within `time`.
-    /// Returns `None` if all of them run a version without alerts.
+    /// The result is never `None`.
     pub async fn list_alerts(
         &self,
         survey: &Survey,
@@ -44,11 +43,10 @@ impl Client {
             let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT + round_trip);
             match self.alerts_at(peer, attempt_deadline).await {
                 Ok(response) => return Ok(Some(response)),
-                Err(error) if error.reason == Reason::ProtocolVersion => {}
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        first_error.map_or(Ok(None), Err)
+        Err(first_error.expect("a member was asked"))
     }
 
     async fn alerts_at(&self, peer: &Peer, deadline: Instant) -> Result<ListAlertsResponse, Error> {
@@ -59,14 +57,11 @@ impl Client {
     }
 }
 
-/// Lists the alerts as this board's node sees them. Returns `None` if it runs a version without alerts.
+/// Lists the alerts as this board's node sees them. The result is never `None`.
 pub async fn local_alerts(socket: &Path, time: Duration) -> Result<Option<ListAlertsResponse>, Error> {
     let call = async {
-        match AlertsClient::new(local(socket).await?).list_alerts(ListAlertsRequest {}).await {
-            Ok(response) => Ok(Some(response.into_inner())),
-            Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            Err(status) => Err(refused(&status)),
-        }
+        let response = AlertsClient::new(local(socket).await?).list_alerts(ListAlertsRequest {}).await;
+        response.map(|response| Some(response.into_inner())).map_err(|status| refused(&status))
     };
     with_local_timeout(socket, time, call).await
 }

@@ -1,9 +1,9 @@
-//! Manages cameras. Any node answers these requests, from feature level 6 on.
+//! Manages cameras. Any node answers these requests.
 //!
 //! Every request is sent again if its response was lost; [`Client::add_camera`] then still returns the
 //! secret.
 
-use proto::v1::{self, Reason};
+use proto::v1;
 
 use crate::client::Client;
 use crate::connection::liveness::Patience;
@@ -44,25 +44,18 @@ impl Client {
             v1::ListCamerasRequest {},
             async |node, request| node.cameras().list_cameras(request).await,
         );
-        response.await.map_err(with_advice)
+        response.await
     }
 
     /// Sets the time after which a camera counts as silent; 0 lets the cluster choose. Returns false if there
-    /// is no such camera. Needs feature level 8.
+    /// is no such camera.
     pub async fn set_camera(&self, name: &str, silent_after_s: u64) -> Result<bool, Error> {
-        let with_advice = |error: Error| match error.reason {
-            Reason::Busy | Reason::ProtocolVersion => Error {
-                next: "this needs feature level 8: try again when all members are up and have this version"
-                    .into(),
-                ..error
-            },
-            _ => error,
-        };
-
         let request = v1::SetCameraRequest { name: name.into(), silent_after_s };
-        let response = self.send_change(with_advice, request, async |node, request| {
-            node.cameras().set_camera(request).await
-        });
+        let response = self.send_change(
+            |error| error,
+            request,
+            async |node, request| node.cameras().set_camera(request).await,
+        );
         response.await.map(|response| response.found)
     }
 
@@ -87,17 +80,12 @@ impl Client {
     }
 }
 
-/// Replaces the general advice in `Error::next` where there is better advice for cameras.
+/// Replaces the general advice for an unknown outcome.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => {
-            "`rusty-kv camera list` shows whether it took effect; if a new camera's secret was lost, remove the \
-             camera and add it again"
-        }
-        (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "cameras need feature level 6: try again when all members are up and have this version"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "`rusty-kv camera list` shows whether it took effect; if a new camera's secret was lost, remove the \
+                camera and add it again";
     Error { next: next.into(), ..error }
 }

@@ -1,5 +1,5 @@
-//! Manages the logins of a closed cluster, from feature level 7 on. All requests are safe to retry, except
-//! the one that creates a token.
+//! Manages the logins of a closed cluster. All requests are safe to retry, except the one that
+//! creates a token.
 
 use proto::v1::{self, Reason};
 

@@ -3,10 +3,9 @@
 //! A mirror copies the files below a prefix to a remote. Its *fingerprint* is a hash of the prefix and the
 //! remote, its *position* is the progress of the copying, and its *proof* records the checks of the remote.
 //!
-//! Any node answers these requests, from feature level 8 on. All of them are idempotent, and are sent again
-//! if a response was lost.
+//! Any node answers these requests. All of them are idempotent, and are sent again if a response was lost.
 
-use proto::v1::{self, Reason};
+use proto::v1;
 
 use crate::client::Client;
 use crate::connection::attempt::BRIEF;
@@ -23,7 +22,7 @@ impl Client {
             v1::ListMirrorsRequest {},
             async |node, request| node.mirrors().list_mirrors(request).await,
         );
-        response.await.map(|response| response.mirrors).map_err(with_advice)
+        response.await.map(|response| response.mirrors)
     }
 
     /// Registers a mirror. An existing mirror of this name keeps its position only if the fingerprint is the
@@ -52,27 +51,10 @@ impl Client {
             v1::ListWrittenFilesRequest { prefix: prefix.to_vec().into(), revisions: Some(revisions) },
             async |node, request| node.mirrors().list_written_files(request).await,
         );
-        response.await.map_err(with_advice)
+        response.await
     }
 
-    /// Saves a mirror's position. Fails if the mirror was removed, or has another fingerprint.
-    #[doc(hidden)]
-    pub async fn save_mirror(
-        &self,
-        name: &str,
-        fingerprint: u64,
-        position: v1::MirrorPosition,
-    ) -> Result<(), Error> {
-        let request = v1::SaveMirrorRequest { name: name.into(), fingerprint, position: Some(position) };
-        self.send_change(with_advice, request, async |node, request| {
-            node.mirrors().save_mirror(request).await
-        })
-        .await
-        .map(drop)
-    }
-
-    /// Saves a mirror's proof. Fails if the stored proof is neither the expected nor the new one. Needs
-    /// feature level 9.
+    /// Saves a mirror's proof. Fails if the stored proof is neither the expected nor the new one.
     #[doc(hidden)]
     pub async fn prove_mirror(&self, request: v1::ProveMirrorRequest) -> Result<(), Error> {
         self.send_change(with_advice, request, async |node, request| {
@@ -92,14 +74,11 @@ impl Client {
     }
 }
 
-/// Replaces the general advice in `Error::next` where there is better advice for mirrors.
+/// Replaces the general advice for an unknown outcome.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => "run the command again, which is safe",
-        (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "a mirror needs feature level 8: try again when all members are up and have this version"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "run the command again, which is safe";
     Error { next: next.into(), ..error }
 }

@@ -1,11 +1,11 @@
 //! Manages receivers: the URLs to which the cluster sends notifications.
 //!
-//! These requests are for administrators. Any node answers them, from feature level 7 on. Changes are sent
-//! again if a response was lost.
+//! These requests are for administrators. Any node answers them. Changes are sent again if a response was
+//! lost.
 
 use std::time::Duration;
 
-use proto::v1::{self, Reason, test_receivers_response::Attempt};
+use proto::v1::{self, test_receivers_response::Attempt};
 
 use crate::client::Client;
 use crate::connection::liveness::Patience;
@@ -39,7 +39,7 @@ impl Client {
         let response = self.send_admin(Effect::None, v1::ListReceiversRequest {}, async |node, request| {
             node.notifications().list_receivers(request).await
         });
-        response.await.map(|response| response.receivers).map_err(with_advice)
+        response.await.map(|response| response.receivers)
     }
 
     /// Removes a receiver and its undelivered notifications. Returns whether the last attempt found it.
@@ -60,19 +60,15 @@ impl Client {
             v1::TestReceiversRequest { id: id.unwrap_or(0) },
             async |node, request| node.notifications().test_receivers(request).await,
         );
-        response.await.map(|response| response.attempts).map_err(with_advice)
+        response.await.map(|response| response.attempts)
     }
 }
 
-/// Replaces the general advice in `Error::next` where there is better advice for notifications.
+/// Replaces the general advice for an unknown outcome.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => "run the command again, or see `rusty-kv notify list`",
-        (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "notifications need feature level 7, and the formats for chats level 8: try again when all members are \
-             up and have this version"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "run the command again, or see `rusty-kv notify list`";
     Error { next: next.into(), ..error }
 }

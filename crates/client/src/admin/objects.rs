@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::v1::{self, Reason};
+use proto::v1;
 use tonic::{Response, Status};
 
 use crate::client::Client;
@@ -30,8 +30,7 @@ impl Client {
         self.create_bucket_with(name, false).await.map(|response| response.created)
     }
 
-    /// Creates a bucket like [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days, if
-    /// the cluster supports that.
+    /// Creates a bucket like [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days.
     pub async fn create_bucket_with(
         &self,
         name: &str,
@@ -98,8 +97,7 @@ impl Client {
         self.list_access_keys_with_activity().await.map(|response| response.keys)
     }
 
-    /// Lists the access keys. From feature level 7 on, the response includes their last use and their
-    /// rotations.
+    /// Lists the access keys, with their last use and their rotations.
     pub async fn list_access_keys_with_activity(&self) -> Result<v1::ListAccessKeysResponse, Error> {
         let response =
             self.send_objects_request(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
@@ -108,11 +106,10 @@ impl Client {
         response.await
     }
 
-    /// Gives an access key a new secret, which is never returned again. The old secret stops working. Needs
-    /// feature level 7.
+    /// Gives an access key a new secret, which is never returned again. The old secret stops working.
     ///
     /// `rotations` is the key's count from [`Client::list_access_keys_with_activity`]. If the key was rotated
-    /// since, the call changes nothing and fails with [`Reason::Changed`].
+    /// since, the call changes nothing and fails with [`Reason::Changed`](v1::Reason::Changed).
     pub async fn rotate_access_key(
         &self,
         id: &str,
@@ -123,16 +120,12 @@ impl Client {
         })?;
         let request = v1::RotateAccessKeyRequest { id: id.into(), rotations, request_id: request_id.max(1) };
 
-        let with_advice = |error: Error| {
-            let next = match (error.kind, error.reason) {
-                (Kind::Unknown, _) => "the old secret may have stopped working; rotate the key again",
-                (_, Reason::Busy | Reason::ProtocolVersion) => {
-                    "a rotation needs feature level 7: try again when all members are up and have this version, or \
-                     use `rusty-kv key new` and `key revoke`"
-                }
-                _ => return error,
-            };
-            Error { next: next.into(), ..error }
+        let with_advice = |error: Error| match error.kind {
+            Kind::Unknown => Error {
+                next: "the old secret may have stopped working; rotate the key again".into(),
+                ..error
+            },
+            _ => error,
         };
 
         self.send_change(with_advice, request, async |node, request| {
@@ -168,7 +161,7 @@ impl Client {
     /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority).
     /// From then on, devices reject the nodes until they trust the new root.
     ///
-    /// Returns false if `old` was already replaced. Needs feature level 6.
+    /// Returns false if `old` was already replaced.
     pub async fn rotate_http_authority(&self, old: Bytes) -> Result<bool, Error> {
         let request = v1::RotateHttpAuthorityRequest { old_certificate: old };
         let response = self.send_objects_request(Effect::Possible, request, async |node, request| {
@@ -194,15 +187,10 @@ impl Client {
 
 /// Replaces the default advice for administrative requests, which is about membership changes.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => {
-            "`rusty-kv key list` shows whether there is a new access key. Nobody has its secret: revoke it, \
-             and make another"
-        }
-        (Kind::NotExecuted, Reason::Busy) => {
-            "try again when all members are up and have the same version as this one"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "`rusty-kv key list` shows whether there is a new access key. Nobody has its secret: revoke it, \
+                and make another";
     Error { next: next.into(), ..error }
 }

@@ -1,13 +1,13 @@
 //! Asks a node to verify its blobs now.
 
-use proto::v1::{Outcome, Reason, ScrubNowRequest, ScrubNowResponse};
+use proto::v1::{ScrubNowRequest, ScrubNowResponse};
 use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::connection::attempt::{Attempt, call_until};
 use crate::connection::liveness::Patience;
 use crate::connection::time_limit::TimeLimit;
-use crate::error::{Error, Kind};
+use crate::error::Error;
 use crate::explain;
 use crate::fault::{Effect, Fault};
 
@@ -23,14 +23,7 @@ impl Client {
         let deadline = Instant::now() + self.options.timeout;
         let node = self.node_at(addresses, deadline).await?;
 
-        let to_error = |fault: Fault| match (fault.outcome, fault.reason) {
-            (Outcome::Rejected, Reason::ProtocolVersion) => {
-                let message = format!("{}: its version cannot verify files on request", node.peer);
-                Error::new(Kind::NotExecuted, message, "install the newest version on that board")
-                    .because(fault.reason)
-            }
-            _ => explain::refusal(&node.peer, &fault),
-        };
+        let to_error = |fault: Fault| explain::refusal(&node.peer, &fault);
 
         let mut scrub = node.scrub();
         let response =

@@ -1,6 +1,6 @@
 //! Changes the cluster-wide settings that cameras rely on. Each node's status reports them.
 
-use proto::v1::{self, Reason};
+use proto::v1;
 
 use crate::client::Client;
 use crate::connection::liveness::Patience;
@@ -10,7 +10,7 @@ use crate::fault::Effect;
 
 impl Client {
     /// Stores the shared address and name, the FTP port and the router id in the cluster, unless a board
-    /// objects. Safe to retry. Needs an administrator and feature level 9.
+    /// objects. Safe to retry. Needs an administrator.
     pub async fn set_settings(&self, request: v1::SetSettingsRequest) -> Result<(), Error> {
         // One attempt may use all the time, because the boards' checks outlast the usual attempt timeout.
         let response = Retry::for_write(&self.pool, self.options.timeout).send(
@@ -23,14 +23,11 @@ impl Client {
     }
 }
 
-/// Replaces the general advice in `Error::next` where there is better advice for settings.
+/// Replaces the general advice for an unknown outcome.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => "run the command again, which is safe",
-        (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "these settings need feature level 9: try again when all members are up and have this version"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "run the command again, which is safe";
     Error { next: next.into(), ..error }
 }

@@ -1,9 +1,8 @@
 //! Manages the trashes, in which buckets keep deleted and replaced values for a while.
 //!
-//! Any node answers these requests, from feature level 8 on. All of them are idempotent, and are sent again
-//! if a response was lost.
+//! Any node answers these requests. All of them are idempotent, and are sent again if a response was lost.
 
-use proto::v1::{self, Reason};
+use proto::v1;
 
 use crate::client::Client;
 use crate::connection::attempt::BRIEF;
@@ -20,7 +19,7 @@ impl Client {
             v1::ListTrashesRequest {},
             async |node, request| node.trash().list_trashes(request).await,
         );
-        response.await.map(|response| response.trashes).map_err(with_advice)
+        response.await.map(|response| response.trashes)
     }
 
     /// Sets how long a bucket's trash keeps its entries; 0 turns the trash off and purges it. With
@@ -48,7 +47,7 @@ impl Client {
             request,
             async |node, request| node.trash().list_trash_entries(request).await,
         );
-        response.await.map_err(with_advice)
+        response.await
     }
 
     /// Restores up to 64 entries of one bucket, and returns a result for each.
@@ -78,14 +77,11 @@ impl Client {
     }
 }
 
-/// Replaces the general advice in `Error::next` where there is better advice for trashes.
+/// Replaces the general advice for an unknown outcome.
 fn with_advice(error: Error) -> Error {
-    let next = match (error.kind, error.reason) {
-        (Kind::Unknown, _) => "run the command again, which is safe",
-        (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "a trash needs feature level 8: try again when all members are up and have this version"
-        }
-        _ => return error,
-    };
+    if error.kind != Kind::Unknown {
+        return error;
+    }
+    let next = "run the command again, which is safe";
     Error { next: next.into(), ..error }
 }

@@ -38,7 +38,7 @@ impl Client {
     }
 
     /// Restores a bucket's CORS rules. If the bucket has different ones, they are replaced only with
-    /// `overwrite`. Needs feature level 6.
+    /// `overwrite`.
     pub async fn restore_cors(&self, cors: v1::BucketCors, overwrite: bool) -> Result<RestoreResult, Error> {
         let request = v1::RestoreCorsRequest { cors: Some(cors), overwrite };
         let answer = self
@@ -47,7 +47,7 @@ impl Client {
         Ok(answer.result())
     }
 
-    /// Makes the fencing tokens of all future locks larger than `floor`. Needs feature level 5.
+    /// Makes the fencing tokens of all future locks larger than `floor`.
     pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
         let request = v1::RaiseFenceRequest { floor };
         self.send_idempotent(request, async |node, request| node.backup().raise_fence(request).await)

@@ -103,6 +103,7 @@ impl Client {
         for peer in candidates {
             let dial = self.pool.dial(&peer, self.pool.next_lane());
             if let Some(Ok(node)) = dial.result_unless_overdue(DIAL_PATIENCE).await
+                && !node.is_too_old()
                 && !avoided.contains(&node.identity.node_id)
             {
                 let opened = open_snapshot(self.snapshot_attempt(&node, &mut self.stall_limit())).await;
@@ -126,17 +127,12 @@ impl Client {
         Attempt::new(&self.pool, node, limit, Patience::Full, WINDOW_BYTES)
     }
 
-    /// Tells the cluster which backups of a directory are protected. Returns false if the cluster's version
-    /// is too old to record that.
+    /// Tells the cluster which backups of a directory are protected. Returns whether it has recorded that.
     #[doc(hidden)]
     pub async fn report_protected(&self, request: v1::ReportProtectedRequest) -> Result<bool, Error> {
-        match self
-            .send_idempotent(request, async |node, request| node.backup().report_protected(request).await)
+        self.send_idempotent(request, async |node, request| node.backup().report_protected(request).await)
             .await
-        {
-            Err(error) if error.reason == Reason::ProtocolVersion => Ok(false),
-            response => Ok(response?.recorded),
-        }
+            .map(|response| response.recorded)
     }
 
     /// Records in the cluster that a backup of all keys is complete.
@@ -199,11 +195,6 @@ impl Snapshot {
         let (head, _stream) = opening.await.map_err(|fault| {
             let error = explain::refusal(&node.peer, &fault);
             match fault.reason {
-                Reason::ProtocolVersion => Error {
-                    message: "the node of this board is too old for a stale read".into(),
-                    next: "upgrade rusty-kvd on this board and restart it; that needs no quorum".into(),
-                    ..error
-                },
                 Reason::TimedOut => Error { next: "allow more time with --timeout".into(), ..error },
                 _ => error,
             }

@@ -12,7 +12,6 @@ use proto::v1::call_response::Answer;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Response, Status, Streaming};
 
-use crate::connection::calls::CallError;
 use crate::connection::inquiry;
 use crate::connection::liveness::{Liveness, Patience, Verdict, Wait};
 use crate::connection::node::{IDLE_CHECK_PERIOD, InFlight, Node};
@@ -82,19 +81,13 @@ impl<'a> Attempt<'a> {
         self.wait(Effect::None, stream.message()).await?.map_err(|status| Fault::of(&status, Effect::None))
     }
 
-    /// Makes a small call over the node's stream of calls, or as a unary call if it does not support the stream.
+    /// Makes a small call over the node's stream of calls.
     pub async fn small_call(&mut self, effect: Effect, call: Call) -> Result<Answer, Fault> {
-        if let Some(stream) = self.node.call_stream() {
-            let answer = stream.call(call.clone(), effect, pin!(self.until_given_up())).await;
-            match answer {
-                Ok(Answer::Error(detail)) => return Err(Fault::from_detail(detail, effect)),
-                Ok(answer) => return Ok(answer),
-                Err(CallError::Fault(fault)) => return Err(fault),
-                Err(CallError::NoSuchMethod) => self.node.use_unary_calls(),
-            }
+        let stream = self.node.call_stream();
+        match stream.call(call, effect, pin!(self.until_given_up())).await? {
+            Answer::Error(detail) => Err(Fault::from_detail(detail, effect)),
+            answer => Ok(answer),
         }
-        // Boxed, so that this rare path does not enlarge the future of every call.
-        Box::pin(self.unary_call(effect, call)).await
     }
 
     /// Waits for `step`, which depends on the node. `effect` decides the outcome if the attempt is given up.
@@ -103,15 +96,6 @@ impl<'a> Attempt<'a> {
             biased;
             output = step => Ok(output),
             fault = self.until_given_up() => Err(fault.with_effect(effect)),
-        }
-    }
-
-    async fn unary_call(&mut self, effect: Effect, call: Call) -> Result<Answer, Fault> {
-        let mut kv = self.node.kv();
-        match call {
-            Call::Set(request) => self.call(effect, kv.set(request)).await.map(Answer::Set),
-            Call::Get(request) => self.call(effect, kv.get(request)).await.map(Answer::Get),
-            Call::Delete(request) => self.call(effect, kv.delete(request)).await.map(Answer::Delete),
         }
     }
 

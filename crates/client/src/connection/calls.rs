@@ -21,7 +21,7 @@ use proto::v1::kv_client::KvClient;
 use proto::v1::{CallRequest, CallResponse};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_stream::Stream;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use crate::fault::{Effect, Fault};
 
@@ -31,13 +31,6 @@ const CALLS_MAX: usize = 1_024;
 /// A stream of calls to one node. Dropping it closes the stream.
 pub struct CallStream {
     queue: Arc<CallQueue>,
-}
-
-/// Why a call has no answer.
-pub enum CallError {
-    /// The node does not support the stream, and has executed nothing.
-    NoSuchMethod,
-    Fault(Fault),
 }
 
 /// Passes calls and their answers between the callers and the task that runs the stream.
@@ -90,12 +83,12 @@ impl CallStream {
         call: Call,
         effect: Effect,
         mut give_up: Pin<&mut impl Future<Output = Fault>>,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<Answer, Fault> {
         let _permit = match self.queue.permits.try_acquire() {
             Ok(permit) => permit,
             Err(_) => tokio::select! {
                 biased;
-                fault = &mut give_up => return Err(CallError::Fault(fault.with_effect(Effect::None))),
+                fault = &mut give_up => return Err(fault.with_effect(Effect::None)),
                 permit = self.queue.permits.acquire() => permit.expect("nobody closes it"),
             },
         };
@@ -111,7 +104,7 @@ impl CallStream {
             }
             fault = give_up => {
                 let effect = if pending.withdraw() { effect } else { Effect::None };
-                Err(CallError::Fault(fault.with_effect(effect)))
+                Err(fault.with_effect(effect))
             }
         }
     }
@@ -183,14 +176,11 @@ impl CallQueue {
     }
 
     /// Returns the error for a call that has no answer because the stream ended. Panics if it has not ended.
-    fn error_after_end(&self, was_sent: bool, effect: Effect) -> CallError {
+    fn error_after_end(&self, was_sent: bool, effect: Effect) -> Fault {
         let effect = if was_sent { effect } else { Effect::None };
         match &self.state.lock().unwrap().end {
-            Some(StreamEnd::Refused(status)) if status.code() == Code::Unimplemented => {
-                CallError::NoSuchMethod
-            }
-            Some(StreamEnd::Refused(status)) => CallError::Fault(Fault::of(status, effect)),
-            Some(StreamEnd::Broken(why)) => CallError::Fault(Fault::silent(effect, why.clone())),
+            Some(StreamEnd::Refused(status)) => Fault::of(status, effect),
+            Some(StreamEnd::Broken(why)) => Fault::silent(effect, why.clone()),
             None => unreachable!("a call waits as long as its stream is open"),
         }
     }

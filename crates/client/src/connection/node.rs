@@ -47,7 +47,8 @@ pub struct Node {
     pub lane: usize,
     channel: Channel,
     meter: Box<dyn SocketMeter>,
-    transport: Mutex<CallTransport>,
+    /// The stream for small calls; `None` until the first one.
+    call_stream: Mutex<Option<Arc<CallStream>>>,
     liveness: Mutex<Liveness>,
     ping: Mutex<Ping>,
     in_flight_bytes: AtomicU64,
@@ -67,15 +68,6 @@ struct Ping {
     round_trip: Duration,
 }
 
-/// How small calls are sent to a node.
-enum CallTransport {
-    /// No small call has been made yet.
-    Unopened,
-    Stream(Arc<CallStream>),
-    /// The node does not support the stream.
-    Unary,
-}
-
 impl Node {
     /// Wraps a channel whose socket `meter` observes. `round_trip` is how long fetching `identity` took.
     pub fn new(
@@ -92,7 +84,7 @@ impl Node {
             lane,
             channel,
             meter,
-            transport: Mutex::new(CallTransport::Unopened),
+            call_stream: Mutex::default(),
             liveness: Mutex::new(Liveness::new(Instant::now())),
             ping: Mutex::new(Ping { is_running: false, round_trip }),
             in_flight_bytes: AtomicU64::new(0),
@@ -179,24 +171,16 @@ impl Node {
         ClusterId::from_wire(&self.identity.cluster_id)
     }
 
-    /// Returns the call stream, and opens a new one if none is running. Returns `None` if the node is known
-    /// not to support it.
-    pub fn call_stream(&self) -> Option<Arc<CallStream>> {
-        let mut transport = self.transport.lock().unwrap();
-        match &*transport {
-            CallTransport::Unary => None,
-            CallTransport::Stream(stream) if !stream.has_ended() => Some(stream.clone()),
-            CallTransport::Stream(_) | CallTransport::Unopened => {
-                let stream = Arc::new(CallStream::open(self.channel.clone()));
-                *transport = CallTransport::Stream(stream.clone());
-                Some(stream)
-            }
-        }
+    /// Whether the node supports only a feature level below the [floor](rules::floor).
+    pub fn is_too_old(&self) -> bool {
+        crate::view::is_too_old(&self.identity)
     }
 
-    /// Records that the node does not support the call stream.
-    pub fn use_unary_calls(&self) {
-        *self.transport.lock().unwrap() = CallTransport::Unary;
+    /// Returns the call stream, and opens a new one if none is running.
+    pub fn call_stream(&self) -> Arc<CallStream> {
+        let mut stream = self.call_stream.lock().unwrap();
+        stream.take_if(|stream| stream.has_ended());
+        stream.get_or_insert_with(|| Arc::new(CallStream::open(self.channel.clone()))).clone()
     }
 
     /// Returns the most bytes that all requests together can have on their way.

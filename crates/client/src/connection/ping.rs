@@ -78,7 +78,7 @@ pub async fn upload_progress(
     answer
 }
 
-/// Makes the call over this very connection. Returns `None` if that takes no calls. The error of an older node
+/// Makes the call over this very connection. Returns `None` if that takes no calls. An error from the node
 /// counts as an answer without progress.
 fn ask(node: &Node, upload_id: u64) -> impl Future<Output = Option<UploadProgressResponse>> + use<> {
     let mut uploads = node.uploads();

@@ -8,6 +8,8 @@
 //! settles it. If a later attempt is refused, or finds the session forgotten, this says nothing about the
 //! earlier one, which may still wait in some node's log.
 //!
+//! A node below the [floor](rules::floor) gets no request. Surveys do not come through here, so they still see it.
+//!
 //! The last part of the time is reserved for the *diagnosis*, a survey of the nodes, because "timed out" does
 //! not help the user. For the same reason, a timeout does not replace an earlier, more informative failure.
 
@@ -16,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use discovery::Peer;
-use proto::v1::{Outcome, Reason, StatusRequest};
+use proto::v1::{Outcome, Reason, StatusRequest, StatusResponse};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::{Response, Status};
 
@@ -67,6 +69,8 @@ pub struct Retry {
     timeouts: Vec<Peer>,
     /// The last failure of each address.
     failures: BTreeMap<Peer, NodeError>,
+    /// The status of each node that was too old at the last dial of its address.
+    too_old: BTreeMap<Peer, StatusResponse>,
     /// When a node first refused for a reason to which `REFUSED_TIMEOUT` applies.
     refused_since: Option<Instant>,
     request_kind: RequestKind,
@@ -96,6 +100,7 @@ impl Retry {
             off_after: DIAL_PATIENCE,
             timeouts: Vec::new(),
             failures: BTreeMap::new(),
+            too_old: BTreeMap::new(),
             refused_since: None,
             request_kind: RequestKind::Data,
             repeatable: false,
@@ -332,10 +337,12 @@ impl Retry {
         };
 
         self.dialled.insert(peer.clone());
+        self.too_old.remove(peer);
         if !matches!(result, Err(NodeError::Unreachable(_))) {
             self.off_after = self.off_after.max(dial.started_at.elapsed());
         }
         match result {
+            Ok(node) if node.is_too_old() => self.skip_too_old(&node),
             Ok(node) if node.cluster().is_some() => {
                 self.off_after = self.off_after.max(2 * node.round_trip());
                 return Some(node);
@@ -372,6 +379,14 @@ impl Retry {
         self.failures.insert(peer, failure);
     }
 
+    /// Refuses a node below the floor, and lets later requests try the other addresses first.
+    fn skip_too_old(&mut self, node: &Node) {
+        let text = rules::floor::too_old(&node.identity.name, &node.identity.version);
+        self.skip(node.peer.clone(), NodeError::Foreign(Reason::ProtocolVersion, text));
+        self.too_old.insert(node.peer.clone(), node.identity.clone());
+        self.pool.routes(|routes| routes.record_silence(&node.peer));
+    }
+
     /// Records a timeout at `peer`, unless its earlier failure says more. The attempt may have timed out only
     /// because the deadline cut it short.
     fn skip_silent(&mut self, peer: Peer, failure: NodeError) {
@@ -405,7 +420,8 @@ impl Retry {
     async fn end_round(&mut self) -> Result<(), Error> {
         if self.in_doubt.is_none()
             && !self.may_yet_connect()
-            && let Some(error) = explain::permanent_failure(&self.failures)
+            && let Some(error) = explain::only_too_old(&self.too_old, &self.failures)
+                .or_else(|| explain::permanent_failure(&self.failures))
         {
             return Err(error);
         }
@@ -431,7 +447,10 @@ impl Retry {
         let survey = self.diagnose().await;
         let mut error = match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
-            None => explain::gave_up(&self.failures, &survey, self.limit.waited(Instant::now())),
+            None => {
+                let error = explain::gave_up(&self.failures, &survey, self.limit.waited(Instant::now()));
+                explain::with_too_old(error, &self.too_old)
+            }
         };
         if let Some(length) = self.pool.dropouts.length(Instant::now()) {
             error = explain::after_dropout(error, &self.pool.candidates(), length);

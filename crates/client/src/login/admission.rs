@@ -352,8 +352,3 @@ fn is_final(reason: Reason) -> bool {
 fn key_error(error: trust::Error) -> Error {
     Error::new(Kind::File, error.to_string(), "")
 }
-
-#[deprecated(note = "renamed to `local_status`")]
-pub async fn own_word(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
-    local_status(socket, time).await
-}

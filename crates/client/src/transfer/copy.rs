@@ -32,7 +32,7 @@ pub enum Moved {
 
 impl Client {
     /// Copies the value of `from` to `to`, if `from` still has this revision and `to` meets `condition`.
-    /// Nodes after 0.6.0 take revision 0 to mean the current one.
+    /// Revision 0 means the current one.
     pub async fn copy(
         &self,
         from: &[u8],
@@ -43,9 +43,8 @@ impl Client {
         Ok(self.send_copy(from, revision, to, condition, false).await?.0)
     }
 
-    /// Copies like [`Client::copy`], as the first step of a move. Within one bucket, a cluster at feature
-    /// level 8 deletes `from` in the same write, and the value keeps its age. Otherwise the caller deletes
-    /// `from`.
+    /// Copies like [`Client::copy`], as the first step of a move. Within one bucket, the cluster deletes
+    /// `from` in the same write, and the value keeps its age. Otherwise the caller deletes `from`.
     pub async fn copy_to_move(
         &self,
         from: &[u8],

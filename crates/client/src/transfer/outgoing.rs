@@ -189,7 +189,7 @@ fn poll_period(attempt: &Attempt<'_>) -> Duration {
 }
 
 /// Asks the node after each period, until it reports other counts than `known`. They are lower if `known` was still
-/// about the previous attempt. Nodes up to 0.8.0 never report any.
+/// about the previous attempt.
 fn next_report<'a>(attempt: &Attempt<'a>, id: UploadId, known: UploadProgressResponse) -> NextReport<'a> {
     let pool = attempt.pool();
     let node = attempt.node();

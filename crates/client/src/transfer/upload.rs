@@ -36,8 +36,7 @@ impl Ready {
         Ok(Ready { opened: source.open().await?, mtime_ns: None })
     }
 
-    /// Opens a file that is stored with its modification time, as rclone stores it. Older nodes store only
-    /// the bytes.
+    /// Opens a file that is stored with its modification time, as rclone stores it.
     pub async fn with_mtime(path: &Path) -> Result<Ready, Error> {
         let (opened, mtime) = open_file(path).await?;
         Ok(Ready { opened, mtime_ns: mtime.and_then(mtime_to_wire) })

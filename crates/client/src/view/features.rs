@@ -1,6 +1,10 @@
 //! Which members block new features. The nodes begin to use a feature only once all members understand it.
+//!
+//! A node is *too old* if it supports only a level below the [floor](rules::floor). An unknown level does not
+//! count as too old.
 
 use proto::v1::{Member, StatusResponse};
+use rules::floor;
 
 use crate::view::MemberView;
 
@@ -19,6 +23,39 @@ pub fn supported_level(listed: &Member, own: Option<&StatusResponse>) -> Option<
         Some(itself) => Some(itself.feature_level.unwrap_or(0)),
         None => listed.feature_level,
     }
+}
+
+/// Whether the node that reports this status is too old. Its cluster's active level does not matter, because
+/// that of a new cluster is 0 for a moment.
+pub fn is_too_old(status: &StatusResponse) -> bool {
+    let itself = status.members.iter().find(|member| member.node_id == status.node_id);
+    itself.is_some_and(|itself| is_below_floor(supported_level(itself, Some(status))))
+}
+
+/// Whether a member's supported level is known to be below the floor.
+pub fn is_below_floor(supported_level: Option<u32>) -> bool {
+    supported_level.is_some_and(|level| level < floor::LEVEL)
+}
+
+/// Names the members that keep the active level below the floor, and says how to upgrade such a cluster. Returns
+/// `None` if the floor is reached, or is about to be.
+pub fn held_below_floor(members: &[MemberView]) -> Option<String> {
+    let level = active_level(members);
+    if level >= floor::LEVEL {
+        return None;
+    }
+
+    // A leader of this version raises the level at once, but one of 0.10.0 waits for the silent members.
+    let has_leader = super::members::leader(members).is_some();
+    let holders = members.iter().filter(|member| member.is_too_old() || has_leader && member.is_silent());
+    let labels: Vec<&str> = holders.map(|member| member.label.as_str()).collect();
+    (!labels.is_empty()).then(|| {
+        format!(
+            "the cluster stays at feature level {level} because of {}, so it cannot be upgraded board by board: {}",
+            labels.join(", "),
+            floor::UPGRADE_STEP
+        )
+    })
 }
 
 /// Returns a warning that names the members for which new features wait; `None` if they wait for nobody, or

@@ -3,6 +3,8 @@
 use proto::v1::{LearnerIntent, Member, MemberKind, StatusResponse};
 use rules::health::{is_far_behind, is_hung, thresholds::CONTACT_FRESH_MS};
 
+use super::features;
+
 /// A member's role in the membership: voter, learner, or outgoing voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
@@ -87,6 +89,25 @@ impl MemberView {
     /// Whether the member neither answers this client nor was heard lately by the best-informed node.
     pub fn is_silent(&self) -> bool {
         self.status.is_none() && !self.heard_lately()
+    }
+
+    /// Whether the member is known to run a version that cannot work beside this one.
+    #[doc(hidden)]
+    pub fn is_too_old(&self) -> bool {
+        features::is_below_floor(self.feature_level)
+    }
+
+    /// Names the member's version and the remedy, if the member is too old.
+    pub(super) fn why_too_old(&self) -> Option<String> {
+        self.is_too_old().then(|| match &self.status {
+            Some(status) => rules::floor::too_old(&self.label, &status.version),
+            None => {
+                format!(
+                    "{} does not answer, and last ran a version that cannot work beside this one",
+                    self.label
+                )
+            }
+        })
     }
 
     /// Returns how many entries the member lacks, if these are too many for it to stand in for another voter.

@@ -8,8 +8,8 @@
 //!   report proves that its followers are present. Nodes whose disks hang are present but do not count
 //!   towards a quorum, because they can write nothing.
 //! - *Healthy* requires more: every voter also answers here, none is suspect or lags far behind, no states
-//!   differ or are damaged, and no voter is short of free space. A voter that lags far behind counts as up,
-//!   because it catches up, but it cannot be relied on when another voter is lost.
+//!   differ or are damaged, no member is too old, and no voter is short of free space. A voter that lags far
+//!   behind counts as up, because it catches up, but it cannot be relied on when another voter is lost.
 //! - While the voters are being changed there are two halves, the old and the new voters, and everything that
 //!   needs a quorum needs one in each half.
 
@@ -29,10 +29,10 @@ use proto::v1::{Role, StatusResponse};
 use crate::cluster_id::ClusterId;
 use crate::survey::Survey;
 
+pub(crate) use features::is_too_old;
 pub use lost::{LostView, UploadView};
 pub use member::{Intent, MemberView, Standing, short_id};
-#[allow(deprecated)]
-pub use pending::{PendingView, earlier_self, predecessor};
+pub use pending::{PendingView, predecessor};
 pub use verdict::{Verdict, quorum};
 
 #[doc(hidden)]

@@ -89,9 +89,3 @@ fn replaced_voter(name: &str, members: &[MemberView]) -> Option<u64> {
     let is_sole = members.iter().filter(|member| member.name == name).count() == 1;
     (is_sole && !name.is_empty()).then_some(old.node_id)
 }
-
-#[deprecated(note = "renamed to `predecessor`")]
-#[doc(hidden)]
-pub fn earlier_self<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
-    predecessor(name, members)
-}

@@ -11,17 +11,26 @@
 //!
 //! A node that does not vote may be stopped whenever a leader answers, and no membership change is in
 //! progress or waits for a learner.
+//!
+//! No member may be stopped while the cluster is held below the [floor](rules::floor): if it came back with this
+//! version, it would be cut off from the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::StatusResponse;
 
 use crate::view::verdict::{halves, quorum};
-use crate::view::{ClusterView, MemberView, Standing};
+use crate::view::{ClusterView, MemberView, Standing, features};
 
 impl ClusterView {
     /// Returns the reasons not to stop this node now, as sentences for the user; empty if it may be stopped.
     pub fn why_not_stop(&self, node_id: u64) -> Vec<String> {
+        if self.member(node_id).is_some()
+            && let Some(why) = features::held_below_floor(&self.members)
+        {
+            return vec![why];
+        }
+
         let Some(leader) = self.leader() else { return vec!["no leader answers".into()] };
         let mut why = pending_changes(self);
         if !self.member(node_id).is_some_and(|member| member.voter) {
@@ -71,6 +80,10 @@ fn pending_changes(view: &ClusterView) -> Vec<String> {
 
 /// Returns the first reason why this voter cannot be relied on, or `None` if it can.
 fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
+    if let Some(why) = voter.why_too_old() {
+        return Some(why);
+    }
+
     let label = &voter.label;
     let Some(status) = &voter.status else { return Some(format!("{label} does not answer")) };
 
@@ -121,6 +134,7 @@ fn membership(status: &StatusResponse) -> BTreeMap<u64, (Standing, bool)> {
 #[cfg(test)]
 mod tests {
     use proto::v1::{LearnerIntent, Member, MemberKind, Role};
+    use rules::floor;
 
     use super::*;
     use crate::survey::Survey;
@@ -137,6 +151,7 @@ mod tests {
             voter: true,
             kind: MemberKind::Voter.into(),
             last_contact_ms: Some(40),
+            feature_level: Some(floor::LEVEL),
             ..Member::default()
         };
         let status = |node_id| StatusResponse {
@@ -149,6 +164,7 @@ mod tests {
             last_index: 5_000,
             durable_index: 5_000,
             commit_index: 5_000,
+            feature_level: floor::LEVEL,
             members: (1..=voters).map(member).collect(),
             ..StatusResponse::default()
         };
@@ -278,6 +294,48 @@ mod tests {
         change_all(&mut survey, |status| status.members.push(learner(9, LearnerIntent::Stay)));
         survey.answers.pop();
         assert_eq!(objections(&survey, 9), [""; 0]);
+    }
+
+    /// Makes node `n` one of 0.5.0, in its own report and in those of the others.
+    fn make_old(survey: &mut Survey, n: usize) {
+        change_all(survey, |status| status.members[n - 1].feature_level = Some(9));
+        status_of(survey, n).version = "0.5.0".into();
+        status_of(survey, n).feature_level = 9;
+    }
+
+    #[test]
+    fn cluster_below_the_floor_is_not_upgraded_board_by_board() {
+        let mut one_is_old = all_well(3);
+        make_old(&mut one_is_old, 3);
+        let mut one_is_dead = all_well(3);
+        one_is_dead.answers.pop();
+        status_of(&mut one_is_dead, 1).members[2].last_contact_ms = None;
+        let mut alone = all_well(1);
+        make_old(&mut alone, 1);
+
+        for (mut survey, holder) in [(one_is_old, "pi3"), (one_is_dead, "pi3"), (alone, "pi1")] {
+            change_all(&mut survey, |status| status.feature_level = 9);
+            for member in &survey.answers[0].1.members {
+                let why = objections(&survey, member.node_id).join("\n");
+                assert!(why.contains(&format!("level 9 because of {holder},")), "{why}");
+                assert!(why.ends_with(floor::UPGRADE_STEP), "{why}");
+            }
+        }
+    }
+
+    #[test]
+    fn new_cluster_need_not_have_reached_the_floor() {
+        let mut survey = all_well(3);
+        change_all(&mut survey, |status| status.feature_level = 0);
+        assert_eq!(objections(&survey, 2), [""; 0]);
+    }
+
+    #[test]
+    fn only_the_old_board_of_an_upgraded_cluster_may_be_stopped() {
+        let mut survey = all_well(3);
+        make_old(&mut survey, 3);
+        assert_eq!(objections(&survey, 3), [""; 0]);
+        assert_eq!(objections(&survey, 2), [floor::too_old("pi3", "0.5.0")]);
     }
 
     #[test]

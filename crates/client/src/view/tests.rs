@@ -12,6 +12,7 @@ fn node(n: u64, voters: u64, leader: u64) -> StatusResponse {
         name: format!("pi{id}"),
         addresses: vec![format!("pi{id}:50051")],
         voter: true,
+        feature_level: Some(rules::floor::LEVEL),
         last_contact_ms: Some(if id == n { 0 } else { 40 }),
         durable_index: (n == leader).then_some(10),
         ..Member::default()
@@ -27,6 +28,7 @@ fn node(n: u64, voters: u64, leader: u64) -> StatusResponse {
         last_index: 10,
         durable_index: 10,
         commit_index: 10,
+        feature_level: rules::floor::LEVEL,
         applied_index: 10,
         state_hash: vec![1; 32].into(),
         members: (1..=voters).map(member).collect(),

@@ -92,6 +92,8 @@ fn unavailable(why: String, faults: Vec<HealthFault>) -> Verdict {
 fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<HealthFault> {
     let all: Vec<&MemberView> = members.iter().collect();
     let faults = [
+        // Its peers refuse a member that is too old, so it is as good as down. That is no fault of the network.
+        faults_where(Condition::BoardDown, &all, MemberView::why_too_old),
         faults_where(Condition::BoardDown, voters, silence),
         faults_where(Condition::MemberSuspect, &all, suspicion),
         faults_where(Condition::DiskSlow, voters, hung_disk),
@@ -149,7 +151,7 @@ fn short_of_quorum(halves: &[Vec<&MemberView>], is_up: impl Fn(&MemberView) -> b
 }
 
 fn silence(voter: &MemberView) -> Option<String> {
-    voter.status.is_none().then(|| format!("{} does not answer", voter.label))
+    (voter.status.is_none() && !voter.is_too_old()).then(|| format!("{} does not answer", voter.label))
 }
 
 fn suspicion(member: &MemberView) -> Option<String> {
@@ -161,7 +163,10 @@ fn hung_disk(voter: &MemberView) -> Option<String> {
 }
 
 fn unheard(voter: &MemberView, leader: &MemberView) -> Option<String> {
-    let is_unheard = voter.status.is_some() && voter.suspect().is_none() && !is_present(voter, leader);
+    let is_unheard = voter.status.is_some()
+        && voter.suspect().is_none()
+        && !voter.is_too_old()
+        && !is_present(voter, leader);
     is_unheard
         .then(|| format!("{} answers, but the leader {} has not heard it lately", voter.label, leader.label))
 }

@@ -47,7 +47,7 @@ pub struct Camera {
     /// The time set with `--silent-after`; absent for `auto` and `off`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_s: Option<u64>,
-    /// Whether its silence raises an alert; absent if the node is too old to say.
+    /// Whether its silence raises an alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<bool>,
     /// The length of silence that raises the alert, whether the user or the cluster chose it.

@@ -88,7 +88,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
     let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
-    let response = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
+    let response = alerts::fetch(Some(&client), &survey, settings).await.ok();
     let alerts = response.as_ref().map(|response| &response.alerts[..]);
     let cameras: Vec<_> =
         cameras.into_iter().map(|status| json::Camera::new(status, now_ms, alerts)).collect();

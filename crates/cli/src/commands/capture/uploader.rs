@@ -14,14 +14,12 @@ use tokio::time::{sleep, timeout};
 use super::{
     clock,
     log_throttle::LogThrottle,
-    picture::Picture,
     spool::{LoadOutcome, PictureId, Spool},
     timestamp::{BootClock, CaptureTime},
 };
 use crate::{
     bucket_hint,
     connect::connect_with,
-    files::eviction::max_bytes,
     json_output,
     refusal::explain_refusal,
     settings::Settings,
@@ -209,13 +207,7 @@ impl<'a> Uploader<'a> {
         };
 
         let key = picture.key(self.folder, number);
-        let stored = match picture.store(client, &key).await {
-            Err(error) if error.reason == Reason::NoRoom && never_fits(client, &key, &picture).await => {
-                return Err(error.because(Reason::ValueSize));
-            }
-            stored => stored?,
-        };
-        let Some(meta) = stored else {
+        let Some(meta) = picture.store(client, &key).await? else {
             self.spool.renumber(id);
             return Ok(());
         };
@@ -238,12 +230,4 @@ impl<'a> Uploader<'a> {
         }
         Ok(())
     }
-}
-
-/// Returns whether the picture exceeds its bucket's size limit. This is needed only for nodes up to 0.3.0,
-/// which report that like a full bucket.
-async fn never_fits(client: &Client, key: &[u8], picture: &Picture) -> bool {
-    let buckets = client.list_buckets().await.unwrap_or_default();
-    let bucket = buckets.iter().find(|bucket| key.starts_with(format!("{}/", bucket.name).as_bytes()));
-    bucket.and_then(max_bytes).is_some_and(|max| picture.bytes.len() as u64 > max)
 }

@@ -77,10 +77,6 @@ impl Departure<'_> {
             // The refusal says it all: the board is in an open cluster, in none, or in that of the token.
             Reason::NotAMember => return self.refusal.clone(),
             Reason::LastVoter => error.message.clone(),
-            Reason::ProtocolVersion => format!(
-                "to move this board, its node and the other cluster's leader must be upgraded: {}",
-                error.message
-            ),
             _ => format!(
                 "to move this board, a leader of the other cluster must accept the token: {}",
                 error.message

@@ -107,7 +107,7 @@ fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
         steps.push("this board cannot take the cameras over yet: `sudo apt install keepalived`".into());
     }
 
-    // An older cluster has no mirrors, and rejects the request.
+    // A rejected request would only be rejected again.
     if cluster.mirrors_error.as_ref().is_some_and(|error| error.kind != Kind::Rejected) {
         steps.push("to see which mirrors this board still lacks, run this command again".into());
     }

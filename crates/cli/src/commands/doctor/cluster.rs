@@ -23,8 +23,6 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Long enough for TCP to repeat a lost SYN twice.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
-/// The feature level from which buckets can have a trash.
-const TRASH_LEVEL: u32 = 8;
 /// How many of a bucket's first keys are searched for a picture or video.
 const SAMPLED_KEYS: u64 = 200;
 
@@ -99,9 +97,9 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
             unsynchronized_nodes(client, &survey, time),
             timeout(time, client.list_cameras()),
             timeout(time, client.list_mirrors()),
-            receivers(client, &survey, time),
+            timeout(time, client.list_receivers()),
             timeout(time, client.list_access_keys()),
-            timeout(time, buckets_without_trash(client, &survey)),
+            timeout(time, buckets_without_trash(client)),
             timeout(time, keys.next_page()),
         );
 
@@ -118,6 +116,7 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
         let has_mirrors = mirrors.as_ref().map(|mirrors| !mirrors.is_empty());
         cluster.has_mirrors = has_mirrors.filter(|has_some| *has_some || access_keys.is_some());
 
+        let receivers = receivers.ok().and_then(Result::ok);
         cluster.has_receivers = receivers.as_ref().map(|receivers| !receivers.iter().all(is_heartbeat));
         cluster.has_heartbeat = receivers.as_ref().map(|receivers| receivers.iter().any(is_heartbeat));
         let failing = receivers.into_iter().flatten().filter(|receiver| !receiver.last_error.is_empty());
@@ -126,8 +125,7 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
         cluster.without_trash = without_trash.ok().flatten().unwrap_or_default();
         cluster.has_data = matches!(first_page, Ok(Ok(Some(_))));
 
-        let unmatched =
-            timeout(time.min(time_until(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
+        let unmatched = timeout(time.min(time_until(deadline)), super::mirrors::unmatched_prefixes(client));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
         if let Some(mirrors) = &mirrors {
             let search =
@@ -167,22 +165,13 @@ async fn filtered_ports(survey: &Survey, time: Duration) -> Vec<(String, u16)> {
     filtered
 }
 
-/// Lists the receivers of notifications. Returns `None` if the nodes are too old, or the request fails.
-async fn receivers(client: &Client, survey: &Survey, time: Duration) -> Option<Vec<Receiver>> {
-    // Older nodes do not report their health, and have no receivers.
-    survey.answers.iter().find(|(_, status)| status.leader_id != 0 && status.health.is_some())?;
-    timeout(time, client.list_receivers()).await.ok()?.ok()
-}
-
 fn is_heartbeat(receiver: &Receiver) -> bool {
     receiver.format() == ReceiverFormat::Heartbeat
 }
 
 /// Lists the buckets that have no trash, and a picture or video among their first keys. Returns `None` if the
-/// cluster does not support trashes yet, or the buckets cannot be listed.
-async fn buckets_without_trash(client: &Client, survey: &Survey) -> Option<Vec<String>> {
-    survey.answers.iter().find(|(_, status)| status.feature_level >= TRASH_LEVEL)?;
-
+/// buckets cannot be listed.
+async fn buckets_without_trash(client: &Client) -> Option<Vec<String>> {
     let mut names = Vec::new();
     for bucket in client.list_buckets().await.ok()?.into_iter().filter(|bucket| bucket.trash_s == 0) {
         let mut keys = client.list(format!("{}/", bucket.name).as_bytes(), b"", Some(SAMPLED_KEYS));

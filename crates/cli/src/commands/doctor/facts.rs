@@ -225,6 +225,6 @@ pub struct ClusterFacts {
 impl ClusterFacts {
     /// Returns the alerts, or `None` if no node could list them.
     pub fn listed(&self) -> Option<&ListAlertsResponse> {
-        self.alerts.as_ref()?.as_ref().ok()?.as_ref()
+        self.alerts.as_ref()?.as_ref().ok()
     }
 }

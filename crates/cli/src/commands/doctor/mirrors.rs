@@ -7,22 +7,18 @@ use crate::commands::{
     doctor::finding::Finding,
     mirror::{has_files, unmatched_prefix},
 };
-use client::{Client, Survey};
+use client::Client;
 use proto::v1::Mirror;
 
 const CHECK: &str = "mirror";
-/// The feature level from which a mirror records whether its prefix has ever matched a file.
-const PROOFS_LEVEL: u32 = 9;
 /// The guide's buckets. Pictures that were stored there need a copy even if nobody has created the bucket.
 const USUAL_PREFIXES: [&str; 3] = ["cams/", "photos/", "kept/"];
 
 /// Returns a sentence for each mirror whose prefix has never matched a file. Failed requests are ignored.
-pub async fn unmatched_prefixes(client: &Client, survey: &Survey) -> Vec<String> {
+pub async fn unmatched_prefixes(client: &Client) -> Vec<String> {
     let mut sentences = Vec::new();
-    if survey.answers.iter().any(|(_, status)| status.feature_level >= PROOFS_LEVEL) {
-        for mirror in client.list_mirrors().await.unwrap_or_default() {
-            sentences.extend(unmatched_prefix(client, &mirror).await.unwrap_or_default());
-        }
+    for mirror in client.list_mirrors().await.unwrap_or_default() {
+        sentences.extend(unmatched_prefix(client, &mirror).await.unwrap_or_default());
     }
     sentences
 }

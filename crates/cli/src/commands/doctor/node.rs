@@ -163,7 +163,6 @@ fn config() -> Option<Result<Config, String>> {
     match output.exit_code {
         Some(0) => toml::from_str(&output.stdout).ok().map(Ok),
         Some(EXIT_CONFIG) => Some(Err(output.stderr.trim().into())),
-        // An earlier version, which does not know the option.
         _ => None,
     }
 }

@@ -187,14 +187,9 @@ impl Printer<'_> {
 }
 
 /// Returns whether a listing may succeed after a watch has failed with this error. Unlike watches, listings
-/// work with old members, with a login for a part of the prefix, when there are too many watches, and despite
-/// damaged data.
+/// work with a login for a part of the prefix, when there are too many watches, and despite damaged data.
 fn can_fall_back_to_listing(error: &Error) -> bool {
-    error.kind != Kind::NotExecuted
-        || matches!(
-            error.reason,
-            Reason::Busy | Reason::ProtocolVersion | Reason::Overloaded | Reason::Unreadable
-        )
+    error.kind != Kind::NotExecuted || matches!(error.reason, Reason::Overloaded | Reason::Unreadable)
 }
 
 #[cfg(test)]

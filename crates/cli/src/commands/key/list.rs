@@ -27,9 +27,6 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         }
     } else if console.is_for_humans() {
         console.data(table_with_dates(&response).as_bytes())?;
-        if response.activity.is_empty() {
-            console.message("the last use is recorded once all members run this version");
-        }
     } else {
         let head = ["ID", "ROLE", "HTTP", "PREFIX", "NAME"];
         console.data(table(head, response.keys.iter().map(row).collect()).as_bytes())?;

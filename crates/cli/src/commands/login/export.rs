@@ -2,7 +2,6 @@
 
 use std::{path::Path, time::UNIX_EPOCH};
 
-use proto::v1::Reason;
 use serde_json::json;
 
 use crate::{
@@ -37,12 +36,7 @@ pub async fn run(dir: &Path, settings: &Settings, console: &Console) -> Result<E
 /// Checks that the cluster accepts the login in use, and returns the stored copy of that login.
 async fn accepted_login(settings: &Settings) -> Result<Login, Error> {
     let client = connect(settings).await?;
-    // Nodes of earlier versions lack this call, but they have accepted the login.
-    if let Err(error) = client.who_am_i().await
-        && error.reason != Reason::ProtocolVersion
-    {
-        return Err(error);
-    }
+    client.who_am_i().await?;
 
     let Some(active) = &client.options.login else {
         let message = "there is no login to export, because this cluster is open";

@@ -1,6 +1,6 @@
 //! `login list` and `login revoke`: the logins of all users, for an administrator.
 
-use proto::v1::{self, ClientRole, Reason};
+use proto::v1::{self, ClientRole};
 use serde_json::json;
 
 use super::json::Login;
@@ -26,9 +26,7 @@ const UNLISTED: &str = "a login from an earlier version is listed once it has be
 
 /// Lists the valid logins, and with `all` also the revoked ones.
 pub async fn list(all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let response = connect(settings).await?.list_logins().await;
-    let mut logins =
-        response.map_err(|error| advise_if_too_old(error, "logins are listed from feature level 7 on"))?;
+    let mut logins = connect(settings).await?.list_logins().await?;
     logins.retain(|login| all || login.revoked.is_none());
 
     if console.is_json() {
@@ -58,13 +56,7 @@ fn row(login: &v1::Login) -> [String; 6] {
 /// several valid logins have that name, `all` must be set.
 pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let logins = client.list_logins().await.map_err(|error| {
-        advise_if_too_old(
-            error,
-            "nothing was revoked. Until all members have this version, only `rusty-kv ca rotate` and at once its \
-             --finish lock a login out, along with all others, and only if it is not used in between",
-        )
-    })?;
+    let logins = client.list_logins().await?;
 
     let targets = matching_logins(given, &logins);
     if targets.is_empty() && did_you_mean::is_access_key(&client, given, console).await {
@@ -170,11 +162,6 @@ pub fn describe_logins(logins: &[&v1::Login]) -> String {
         0 => text,
         more => format!("{text} and {more} more"),
     }
-}
-
-/// Replaces the error's advice with `next` if the cluster is too old for the request.
-fn advise_if_too_old(error: Error, next: &str) -> Error {
-    if error.reason == Reason::ProtocolVersion { Error { next: next.into(), ..error } } else { error }
 }
 
 #[cfg(test)]

@@ -124,11 +124,7 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
 /// Prints the identity and the role with which the cluster accepts this user.
 pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let identity = match client.who_am_i().await {
-        // Nodes of earlier versions know no names, but they have accepted the login.
-        Err(error) if error.reason == Reason::ProtocolVersion => Default::default(),
-        identity => identity?,
-    };
+    let identity = client.who_am_i().await?;
 
     let Some(login) = &client.options.login else {
         if console.is_json() {

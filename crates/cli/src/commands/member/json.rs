@@ -16,7 +16,7 @@ pub struct Members {
     /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
-    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
+    /// The fields `alerts` and `unchecked`; absent if no member answers.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub alerts: Option<Alerts>,
 }

@@ -37,7 +37,7 @@ pub async fn run(
     console: &Console,
 ) -> Result<Exit, Error> {
     let identity = audit.identify(&stored).await?;
-    let is_new_copy = needs_marker(audit, &stored, identity);
+    let is_new_copy = needs_marker(audit, identity);
     if is_new_copy {
         check_new_copy(audit, identity, console).await?;
         if !args.yes && stdin().is_terminal() {
@@ -59,10 +59,10 @@ pub async fn run(
     Ok(Exit::Done)
 }
 
-/// Returns whether the remote needs a new marker to become the mirror's copy. That is never so if the cluster
-/// is too old to record a marker, or if the credential could not find one.
-pub fn needs_marker(audit: Audit<'_>, stored: &Mirror, identity: CopyIdentity) -> bool {
-    identity != CopyIdentity::Same && stored.proof.is_some() && audit.remote.access() != RemoteAccess::Blind
+/// Returns whether the remote needs a new marker to become the mirror's copy. That is never so if the
+/// credential could not find one.
+pub fn needs_marker(audit: Audit<'_>, identity: CopyIdentity) -> bool {
+    identity != CopyIdentity::Same && audit.remote.access() != RemoteAccess::Blind
 }
 
 /// Fails if this machine's remote must not become the copy, because another board still finds the old copy,

@@ -74,7 +74,7 @@ pub async fn run(
         let error = audit.other_copy();
         return Ok(console.no("absent", &format!("{}; {}", error.message, error.next)));
     }
-    if args.send && needs_marker(audit, &stored, identity) {
+    if args.send && needs_marker(audit, identity) {
         check_new_copy(audit, identity, console).await?;
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");

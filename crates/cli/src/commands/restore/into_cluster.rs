@@ -1,10 +1,6 @@
 //! The steps of a restore into a cluster, in their order.
 
-use backup::{
-    fence,
-    restore::Restorer,
-    table::{RestoreTarget, is_unsupported},
-};
+use backup::{fence, restore::Restorer, table::RestoreTarget};
 use client::{Client, Error};
 
 use super::{
@@ -65,10 +61,7 @@ impl RestoreRun<'_> {
         // Logins come before the keys, which a revoked login must not read.
         plan.logins.restore(&target).await?;
         // So do the fencing numbers: a program that finds its data again may take a lock at once.
-        let has_fences = match fence::raise(&plan.manifest, &target).await {
-            Err(error) if is_unsupported(&error) => false,
-            result => result.map(|()| true)?,
-        };
+        fence::raise(&plan.manifest, &target).await?;
 
         if self.args.access_keys {
             self.access_keys = plan.access_keys.restore(&target).await?;
@@ -88,13 +81,6 @@ impl RestoreRun<'_> {
         // the real cluster.
         if self.args.access_keys {
             self.receivers = plan.receivers.restore(&target).await?;
-        }
-
-        // Try the fencing numbers again: a cluster that has just formed may have reached its feature level
-        // meanwhile.
-        if !has_fences {
-            let result = fence::raise(&plan.manifest, &target).await;
-            target.if_supported(result, "the fencing numbers of locks may be lower than before")?;
         }
         Ok(())
     }

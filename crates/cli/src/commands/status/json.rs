@@ -23,8 +23,7 @@ pub struct Status {
     /// Absent if the boards share no name and no address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared: Option<FailoverStatus>,
-    /// The active feature level, which all members understand. 0: as in the first release; buckets and access
-    /// keys need 1.
+    /// The active feature level, which all members understand.
     pub feature_level: u32,
     pub members: Vec<Member>,
     /// Nodes that belong to no cluster.
@@ -37,7 +36,7 @@ pub struct Status {
     pub change: Option<String>,
     /// Large values that no voter holds.
     pub blobs_lost: Vec<LostBlob>,
-    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
+    /// The fields `alerts` and `unchecked`; absent if no member answers.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub alerts: Option<Alerts>,
 }

@@ -273,6 +273,7 @@ mod tests {
             name: format!("pi{id}"),
             addresses: vec![format!("10.0.0.{id}:50051")],
             voter: true,
+            feature_level: Some(rules::floor::LEVEL),
             last_contact_ms: contact,
             durable_index: Some(40),
             ..Member::default()
@@ -288,6 +289,7 @@ mod tests {
             leader_id: 1 << 32,
             last_index: 42,
             commit_index: 42,
+            feature_level: rules::floor::LEVEL,
             applied_index: 42,
             state_hash: vec![0xcd; 32].into(),
             free_bytes: 13_207_024_640,

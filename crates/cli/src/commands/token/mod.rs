@@ -5,7 +5,7 @@ mod cloud_init;
 
 use std::path::Path;
 
-use proto::v1::{self, Reason};
+use proto::v1;
 use serde_json::json;
 use trust::Token;
 
@@ -61,12 +61,7 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
     let client = connect(settings).await?;
     let response = match &args.name {
         None => client.new_token(request).await?,
-        Some(name) => client.new_named_token(request, name).await.map_err(|error| match error.reason {
-            Reason::ProtocolVersion => {
-                Error { next: "leave out --name until all members are upgraded".into(), ..error }
-            }
-            _ => error,
-        })?,
+        Some(name) => client.new_named_token(request, name).await?,
     };
 
     let id = id_of(&response.token);

@@ -177,9 +177,8 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
 }
 
 /// Lists the trashes for optional remarks. Returns none if no bucket has its trash turned on, or if the
-/// cluster is too old or does not respond.
+/// cluster does not respond.
 pub async fn trashes(client: &Client) -> Vec<BucketTrash> {
-    // Check the buckets first: on a node too old for trashes, the call would be retried until the timeout.
     let has_trash =
         buckets_for_hint(client).await.unwrap_or_default().iter().any(|bucket| bucket.trash_s > 0);
     if has_trash { client.list_trashes().await.unwrap_or_default() } else { Vec::new() }

@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     disk_space,
-    eviction_guard::EvictionGuard,
     exit::Exit,
     folders::{buckets, buckets_for_hint, trashes_for_hint},
     json_output,
@@ -43,7 +42,6 @@ struct TrashRestorer<'a> {
     spinner: Spinner,
     /// Simulates the nodes' responses in a dry run; `None` in a real one.
     dry_run: Option<DryRun>,
-    eviction_guard: EvictionGuard,
     /// The buckets that a restore would create again, with their last rules if these are known.
     deleted_buckets: BTreeMap<String, Option<BucketRules>>,
     /// The entries for the next request, which all belong to one bucket.
@@ -155,11 +153,6 @@ impl<'a> TrashRestorer<'a> {
             } else {
                 None
             },
-            eviction_guard: if args.dry_run {
-                EvictionGuard::default()
-            } else {
-                EvictionGuard::budget(client).await
-            },
             deleted_buckets: trashes.into_iter().map(|trash| (trash.bucket, trash.last_rules)).collect(),
             batch: Vec::new(),
             tally: TrashRestoreTally::default(),
@@ -221,11 +214,6 @@ impl<'a> TrashRestorer<'a> {
             self.batch.first().is_some_and(|first| bucket_name(first) != bucket_name(&entry));
         if is_other_bucket || self.batch.len() == rules::TRASH_RESTORED_MAX {
             self.flush().await?;
-        }
-
-        if let Err(no_space) = self.eviction_guard.take(entry.size) {
-            self.flush().await?;
-            return Err(no_space);
         }
         self.batch.push(entry);
         Ok(())

@@ -189,8 +189,8 @@ struct OutageReporter<'a> {
 impl OutageReporter<'_> {
     /// Pauses if waiting may help; otherwise returns the error.
     async fn pause_or_fail(&self, error: Error) -> Result<(), Error> {
-        // `Busy` means that some members are too old to support watches. That may last for weeks.
-        if error.kind != Kind::NotExecuted || error.reason == Reason::Busy {
+        // Nodes that are too old may stay so for weeks.
+        if error.kind != Kind::NotExecuted || error.reason == Reason::ProtocolVersion {
             return Err(error);
         }
         self.report_unavailable(&error);

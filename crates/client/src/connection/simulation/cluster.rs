@@ -47,8 +47,6 @@ pub struct State {
     pub leader: Option<usize>,
     /// How fast a board passes an upload on, after its last byte.
     pub replicated_bytes_per_s: u64,
-    /// Whether the boards behave as 0.9.0 does: they report no received bytes, and end an upload when deposed.
-    pub is_old_version: bool,
     /// The progress of the latest call of each upload, by its board and its id.
     pub uploads: BTreeMap<(usize, u64), Arc<Mutex<UploadProgressResponse>>>,
     /// The stream that keeps the latest snapshot alive.
@@ -83,7 +81,6 @@ impl Cluster {
             term: 1,
             leader: Some(0),
             replicated_bytes_per_s: 10_000_000,
-            is_old_version: false,
             uploads: BTreeMap::new(),
             snapshot: None,
             keys: BTreeMap::new(),
@@ -130,6 +127,7 @@ impl Cluster {
         let member = |board| Member {
             node_id: node_id(board),
             voter: true,
+            feature_level: Some(rules::floor::LEVEL),
             addresses: vec![address_of(board)],
             ..Member::default()
         };

@@ -55,7 +55,6 @@ impl History {
             began_at: Instant::now(),
         };
         history.world.cluster.state().replicated_bytes_per_s = history.pick(&[40_000, 10_000_000]);
-        history.world.cluster.state().is_old_version = history.pick(&[false, false, true]);
 
         let requests =
             async { tokio::try_join!(biased; history.cause_faults(), history.set(), history.transfer()) };
@@ -76,8 +75,7 @@ impl History {
             sleep(self.time_within(20..40)).await;
             let time = self.time_within(1..20);
             let fault = self.pick(&["board", "board", "election", "GOAWAY", "crawl", "drop-out", "move"]);
-            let is_harmless =
-                matches!(fault, "GOAWAY" | "crawl") || fault == "election" && !cluster.state().is_old_version;
+            let is_harmless = matches!(fault, "GOAWAY" | "crawl" | "election");
             if !is_harmless {
                 // TCP may take as long again to resume.
                 self.breaks.borrow_mut().push(Instant::now() + 2 * time + seconds(5));

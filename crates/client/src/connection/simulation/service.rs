@@ -83,10 +83,7 @@ impl Service {
     ) -> Result<Response<v1::UploadProgressResponse>, Status> {
         let state = self.cluster.state();
         let upload = state.uploads.get(&(self.board, request.get_ref().upload_id));
-        let mut progress = upload.map(|progress| *progress.lock().unwrap()).unwrap_or_default();
-        if state.is_old_version {
-            progress.received_bytes = 0;
-        }
+        let progress = upload.map(|progress| *progress.lock().unwrap()).unwrap_or_default();
         Ok(Response::new(progress))
     }
 
@@ -185,13 +182,12 @@ impl Service {
         Ok(Response::new(v1::UploadResponse { result: WriteResult::Done.into(), meta: Some(meta) }))
     }
 
-    /// Waits while the disk hangs. A deposed board redirects then, and an old one always.
+    /// Waits while the disk hangs. A deposed board redirects then.
     async fn await_upload_step(&self) -> Result<(), Status> {
         loop {
             let is_hung = self.cluster.condition(self.board) == Condition::DiskHung;
-            let is_old = self.cluster.state().is_old_version;
             match self.redirect() {
-                Some(redirect) if redirect.reason() == Reason::NotLeader && (is_hung || is_old) => {
+                Some(redirect) if redirect.reason() == Reason::NotLeader && is_hung => {
                     return Err(to_status(&redirect));
                 }
                 _ if is_hung => sleep(COMMIT_TIME).await,

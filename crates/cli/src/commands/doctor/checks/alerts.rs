@@ -6,7 +6,7 @@ use rules::health::{Condition, Effect};
 
 use super::failover::CHECK as FAILOVER;
 use crate::{
-    alerts::{TOO_OLD, UPGRADE, has_effect, headline},
+    alerts::{has_effect, headline},
     commands::doctor::{
         facts::Facts,
         finding::{CheckState, Finding},
@@ -21,8 +21,7 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let listed = match &facts.cluster.alerts {
         None => return,
         Some(Err(error)) => return findings.push(Finding::unknown(CHECK, &error.message, &error.next)),
-        Some(Ok(None)) => return findings.push(Finding::unknown(CHECK, TOO_OLD, UPGRADE)),
-        Some(Ok(Some(listed))) => listed,
+        Some(Ok(listed)) => listed,
     };
 
     let own_status = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
@@ -128,7 +127,7 @@ mod tests {
         let alert =
             |&(name, n): &(&str, u64)| Alert { alert: name.into(), node_id: n << 32, ..Alert::default() };
         let listed = ListAlertsResponse { alerts: alerts.iter().map(alert).collect(), unchecked: Vec::new() };
-        facts.cluster.alerts = Some(Ok(Some(listed)));
+        facts.cluster.alerts = Some(Ok(listed));
         let findings = run_checks(&facts).into_iter().filter(|finding| finding.state != CheckState::Ok);
         findings.map(|finding| (finding.check, finding.state, finding.alert)).collect()
     }

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use discovery::DEFAULT_PORT;
 use proto::v1::{Reason, StatusResponse};
-use rules::health::{Condition, thresholds::BACKUP_OLD_S};
+use rules::{
+    floor,
+    health::{Condition, thresholds::BACKUP_OLD_S},
+};
 
 use super::alert_mapping::{Advice, AlertMapping, ClusterFinding};
 use crate::{
@@ -41,7 +44,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     };
 
     let mut view = ClusterView::of(survey);
-    if let Some(Ok(Some(listed))) = &facts.cluster.alerts {
+    if let Some(Ok(listed)) = &facts.cluster.alerts {
         view.verdict = crate::alerts::with_outcomes(view.verdict, &listed.alerts);
     }
     let members: Vec<&MemberView> = view.members.iter().filter(|member| member.status.is_some()).collect();
@@ -58,7 +61,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
             .filter_map(|member| full_disk(member)),
     );
     findings.push(multicast(facts, &members));
-    findings.push(versions(survey));
+    findings.push(versions(survey, &view));
     findings.extend(backup(facts, survey));
     findings.extend(certificates(&members));
     findings
@@ -296,7 +299,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
 }
 
 /// Checks that the nodes and this program all have the same version.
-fn versions(survey: &Survey) -> ClusterFinding {
+fn versions(survey: &Survey, view: &ClusterView) -> ClusterFinding {
     const CHECK: &str = "versions";
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (_, status) in &survey.answers {
@@ -314,6 +317,21 @@ fn versions(survey: &Survey) -> ClusterFinding {
     });
     let all: Vec<String> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
+    if view.members.iter().any(MemberView::is_too_old) {
+        let next = if view.feature_level < floor::LEVEL {
+            floor::UPGRADE_STEP
+        } else {
+            "on each board that is too old: install the new packages, and run sudo systemctl restart rusty-kv"
+        };
+        return Finding::attention(
+            CHECK,
+            all.join("; "),
+            "Some boards are too old to work beside this version.",
+            next,
+        )
+        .because(AlertMapping::Advice(Advice::MixedVersions));
+    }
+
     let advice = "They work together, but new features need every board upgraded. Upgrade one at a time.";
     // An upgrade leaves the old node running while the cluster cannot do without it.
     let next = "upgrade where the version is older (docs/upgrading.md); on a board that has the new packages \
@@ -395,6 +413,17 @@ mod tests {
     }
 
     #[test]
+    fn board_below_the_floor_is_named_with_its_remedy() {
+        let make_old = |facts: &mut Facts| {
+            let status = &mut survey(facts).answers[2].1;
+            status.version = "0.5.0".into();
+            status.members[2].feature_level = Some(9);
+        };
+        assert!(finding_of("cluster", make_old).detail.contains(&floor::too_old("pi3", "0.5.0")));
+        assert!(finding_of("versions", make_old).next.starts_with("on each board that is too old"));
+    }
+
+    #[test]
     fn data_without_a_backup_is_mentioned() {
         let none = finding_of("backup", |facts| facts.cluster.has_data = true);
         assert_eq!((none.state, none.next.as_str()), (CheckState::Ok, "sudo rusty-kv backup DIR"));
@@ -406,7 +435,7 @@ mod tests {
 
         // Another node may have heard of a newer one.
         let aged = |facts: &mut Facts, days: [u64; 2]| {
-            facts.cluster.alerts = Some(Ok(None));
+            facts.cluster.alerts = None;
             for (answer, days) in survey(facts).answers.iter_mut().zip(days) {
                 answer.1.backup_age_s = Some(days * DAY_S);
             }

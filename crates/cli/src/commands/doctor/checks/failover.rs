@@ -234,8 +234,7 @@ mod tests {
         let mut facts = facts(|n, shared| (shared.holds_address, shared.http_port) = (false, n as u32));
         let message = "no board holds the shared address 10.0.0.50".into();
         let alerts = vec![proto::v1::Alert { alert: "address-unheld".into(), message, ..Default::default() }];
-        facts.cluster.alerts =
-            Some(Ok(Some(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() })));
+        facts.cluster.alerts = Some(Ok(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() }));
 
         let findings = crate::commands::doctor::checks::run_checks(&facts);
         let own = findings.iter().filter(|finding| finding.check == CHECK);
@@ -250,7 +249,7 @@ mod tests {
         let mut facts = facts(|_, shared| shared.settings = Some(report.clone()));
         let alert = |name: &str| Alert { alert: name.into(), node_id: 3 << 32, ..Alert::default() };
         let alerts = vec![alert("setting-unusable"), alert("cannot-take-over")];
-        facts.cluster.alerts = Some(Ok(Some(ListAlertsResponse { alerts, unchecked: Vec::new() })));
+        facts.cluster.alerts = Some(Ok(ListAlertsResponse { alerts, unchecked: Vec::new() }));
 
         let findings = crate::commands::doctor::checks::run_checks(&facts);
         let own = findings.iter().filter(|finding| finding.check == CHECK);

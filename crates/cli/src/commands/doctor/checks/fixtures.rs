@@ -84,7 +84,7 @@ pub fn board(machine: MachineFacts) -> Facts {
         has_data: false,
         filtered_ports: Vec::new(),
         unsynchronized: Vec::new(),
-        alerts: Some(Ok(Some(Default::default()))),
+        alerts: Some(Ok(Default::default())),
     };
 
     Facts {
@@ -114,6 +114,7 @@ pub fn status(n: u64) -> StatusResponse {
         name: format!("pi{id}"),
         addresses: vec![format!("10.0.0.{id}:50051")],
         voter: true,
+        feature_level: Some(rules::floor::LEVEL),
         last_contact_ms: Some(40),
         ..Member::default()
     };
@@ -132,6 +133,7 @@ pub fn status(n: u64) -> StatusResponse {
         members: (1..=3).map(member).collect(),
         port: 50051,
         closed: true,
+        feature_level: rules::floor::LEVEL,
         ..StatusResponse::default()
     }
 }

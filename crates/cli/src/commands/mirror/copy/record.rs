@@ -25,8 +25,6 @@ pub fn copy_id(stored: &Mirror) -> u64 {
 
 /// Applies `change` to the mirror's proof, and saves `position` if one is given. `change` runs again after
 /// each conflict. Fails if the mirror has another copy by now than the one that `examined` describes.
-///
-/// Below feature level 9 a record has no proof, so only the position is saved.
 pub async fn update(
     client: &Client,
     examined: &Mirror,
@@ -34,10 +32,7 @@ pub async fn update(
     change: impl Fn(&mut MirrorProof),
 ) -> Result<(), Error> {
     let settings = examined.settings.clone().unwrap_or_default();
-    let Some(mut expected) = examined.proof.clone() else {
-        let Some(position) = position else { return Ok(()) };
-        return client.save_mirror(&settings.name, settings.fingerprint, position).await;
-    };
+    let mut expected = examined.proof.clone().unwrap_or_default();
 
     loop {
         let mut proof = expected.clone();
