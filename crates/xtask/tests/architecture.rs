@@ -20,7 +20,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("replica", "raft storage"),
     // Not for `replica`: these rules may change with a release, and what apply writes must not.
     ("rules", ""),
-    ("proto", "rules"),
+    ("proto", ""),
     ("discovery", ""),
     ("trust", ""),
     ("dial", "trust"),

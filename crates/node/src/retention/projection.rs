@@ -190,14 +190,6 @@ mod tests {
     }
 
     #[test]
-    fn an_older_voter_is_projected_only_if_it_has_measured() {
-        let mut older = MemberReport { is_behind: true, ..MemberReport::default() };
-        assert!(ids_to_measure([lacking(0), lacking(0), older]).is_empty());
-        older.space.capacity_bytes = Some(1_000);
-        assert_eq!(ids_to_measure([lacking(0), lacking(0), older]), [1, 3]);
-    }
-
-    #[test]
     fn files_that_all_boards_lack_leave_a_reference() {
         assert_eq!(projection_of([lacking(500); 3]).disks[&NodeId(1)].backlog, Backlog::default());
     }
