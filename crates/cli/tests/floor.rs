@@ -89,7 +89,33 @@ fn old_cluster_must_not_be_upgraded_board_by_board() {
     let user = User::new("floor-can-stop");
     let (leader, _follower) = old_cluster();
 
-    let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "can-stop", "pi3"]), 10);
+    let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "can-stop", "pi2"]), 10);
     let printed = object(stdout);
-    assert!(printed["why"][0].as_str().unwrap().ends_with(UPGRADE_STEP), "{printed}");
+    assert_eq!(printed["why"][0], "pi3 does not answer");
+    assert!(printed["why"][1].as_str().unwrap().ends_with(UPGRADE_STEP), "{printed}");
+}
+
+#[test]
+fn follower_that_waits_for_the_floor_is_passed_over() {
+    let (user, leader) = (User::new("floor-waits"), leader());
+    let follower = follower_of(&leader);
+    {
+        let mut identity = follower.state.identity.lock().unwrap();
+        identity.feature_level = 9;
+        identity.waits_for = "feature level 11".into();
+    }
+    leader.insert(b"k", b"v");
+
+    assert_eq!(expect(user.run(&["--addr", &follower.addr, "get", "k"]), 0).0, b"v");
+    assert_eq!(follower.calls(), [""; 0]);
+}
+
+#[test]
+fn old_board_cannot_lead() {
+    let (user, leader) = (User::new("floor-lead"), leader());
+    let follower = follower_of(&leader);
+    make_old(&follower);
+
+    let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "leader", "transfer", "pi2"]), 5);
+    assert!(stderr.contains(&too_old("pi2", "0.5.0")), "{stderr}");
 }

@@ -23,7 +23,11 @@ use crate::{
     engine::EngineStatus,
     live_state::lost_blob::LostBlob,
     membership::{
-        board, changes::check_not_removed, features::usable_level, newcomers::UPGRADE, pending::outside,
+        board,
+        changes::check_not_removed,
+        features::{floor_wait, usable_level},
+        newcomers::UPGRADE,
+        pending::outside,
     },
     peers::{StatusPoller, shared_endpoint},
     security::caller::{Caller, ProvenIdentity},
@@ -208,6 +212,8 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
 
         if node.is_removed() {
             response.waits_for = node.removed_message();
+        } else if let Some(wait) = floor_wait(node, &status) {
+            response.waits_for = wait;
         } else if status.leader.is_some() {
             response.waits_for.clear();
         } else if response.waits_for.is_empty() {
@@ -326,7 +332,7 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
         } else if other.promised.is_some() {
             "is forming a cluster".into()
         } else if other.level < usable_level(node) {
-            format!("belongs to no cluster, and is too old for this one; {UPGRADE}")
+            format!("belongs to no cluster, and is too old for this one; before you add it, {UPGRADE}")
         } else {
             "belongs to no cluster".into()
         };

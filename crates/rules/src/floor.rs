@@ -8,10 +8,11 @@
 pub const LEVEL: u32 = 11;
 
 /// How to upgrade a cluster whose active level is below the floor. It cannot be upgraded board by board. Of this
-/// version's backups, only a stale one works there.
-pub const UPGRADE_STEP: &str = "make a backup (with the old command line, or on a board with \
-    `sudo rusty-kv backup --stale DIR`), install the new packages on all boards, and then run \
-    `sudo systemctl restart rusty-kv` on all of them; the cluster pauses until a majority has restarted";
+/// version's backups, only a stale one works there, and only with nodes of 0.4.0 or later.
+pub const UPGRADE_STEP: &str = "make a backup (`sudo rusty-kv backup --stale DIR` on a board; if that \
+    runs 0.3.0 or earlier, stop its node and copy /var/lib/rusty-kv), install the new packages on all \
+    boards, and then run `sudo systemctl restart rusty-kv` on all of them; the cluster pauses until \
+    a majority has restarted";
 
 /// Says that the node `name` supports only a level below the floor, and what to do about it. `version` is the
 /// one that the node reports.

@@ -513,6 +513,15 @@ fn voter_that_stays_behind_is_reported() {
 }
 
 #[test]
+fn old_board_that_stays_behind_is_told_to_upgrade() {
+    let mut facts = healthy();
+    facts.behind = [(NodeId(3), Duration::from_secs(60))].into();
+    facts.statuses.get_mut(&NodeId(1)).unwrap().members[2].feature_level = Some(9);
+    facts.statuses.get_mut(&NodeId(3)).unwrap().version = "0.5.0".into();
+    assert_eq!(evaluate(&facts).alerts[0].advice, rules::floor::too_old("pi3", "0.5.0") + ".");
+}
+
+#[test]
 fn wrong_clock_does_not_silence_a_camera() {
     let mut facts = with_camera(Some(600), 50 * DAY_S);
     facts.stored().cameras[0].saw_arrival = true;

@@ -3,7 +3,7 @@
 use raft::NodeId;
 use rules::health::Condition;
 
-use super::full_disks::special_advice;
+use super::{boards::upgrade_advice, full_disks::special_advice};
 use crate::{
     advice::advice,
     facts::ClusterFacts,
@@ -96,7 +96,10 @@ impl<'a> Verdicts<'a> {
                 let since_ms = recorded.or(earliest).or(self.facts.now().map(|now| now.ms));
 
                 let node = subject.node;
-                let special = node.and_then(|id| special_advice(self.facts, condition, id));
+                let special = node.and_then(|id| {
+                    upgrade_advice(self.facts, condition, id)
+                        .or_else(|| special_advice(self.facts, condition, id))
+                });
                 let advice = special.unwrap_or_else(|| advice(condition, node));
                 self.report.alerts.push(Alert { condition, subject: name, node, message, advice, since_ms });
             }

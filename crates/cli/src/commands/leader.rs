@@ -15,7 +15,10 @@ use crate::{
     survey::{POLL_INTERVAL, time_until, wait_for_leader},
     terminal::console::Console,
 };
-use client::{Error, Kind, view::ClusterView};
+use client::{
+    Error, Kind,
+    view::{ClusterView, MemberView},
+};
 
 /// The time before a transfer is requested again. The leader gives up a transfer that takes longer than an
 /// election, for example to a node whose SD card stalls. It accepts no writes during a transfer, so this
@@ -58,6 +61,11 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     if let Some(target) = target {
         if old_leader == Some(target) {
             return report_leader(&view, "unchanged", "leads already", console);
+        }
+        if view.feature_level >= rules::floor::LEVEL
+            && let Some(why) = view.member(target).and_then(MemberView::why_too_old)
+        {
+            return Err(Error::new(Kind::Rejected, format!("{} cannot lead", view.label(target)), why));
         }
         if view.member(target).is_some_and(|member| !member.voter) {
             let message = format!("{} is a learner and cannot lead", view.label(target));

@@ -314,12 +314,13 @@ impl Pool {
     }
 
     /// Keeps a connection for later requests. The status of an unformed node changes within seconds, so that
-    /// one is dialled again each time. So is a node that is too old, because requests use a kept one unchecked.
+    /// one is dialled again each time. So is a node that is too old or waits for the floor, because requests use a
+    /// kept one unchecked.
     fn keep(&self, node: &Arc<Node>) {
         if node.cluster().is_some() {
             self.dropouts.record_board(&node.peer);
             self.cache_addresses(&node.peer, &node.identity);
-            if !node.is_too_old() {
+            if !node.is_too_old() && !crate::view::waits_for_floor(&node.identity) {
                 self.slot(&node.peer, node.lane, |slot| slot.open = Some(node.clone()));
             }
         }

@@ -32,6 +32,16 @@ pub fn is_too_old(status: &StatusResponse) -> bool {
     itself.is_some_and(|itself| is_below_floor(supported_level(itself, Some(status))))
 }
 
+/// Whether the node that reports this status serves no reads because of the floor: its leader has not raised the
+/// level, or it has no leader and some voters are too old. Its `waits_for` then has the remedy.
+pub fn waits_for_floor(status: &StatusResponse) -> bool {
+    let has_old_voter =
+        || status.members.iter().any(|member| member.voter && is_below_floor(member.feature_level));
+    status.feature_level < floor::LEVEL
+        && !status.waits_for.is_empty()
+        && (status.leader_id != 0 || has_old_voter())
+}
+
 /// Whether a member's supported level is known to be below the floor.
 pub fn is_below_floor(supported_level: Option<u32>) -> bool {
     supported_level.is_some_and(|level| level < floor::LEVEL)
@@ -48,7 +58,11 @@ pub fn held_below_floor(members: &[MemberView]) -> Option<String> {
     // A leader of this version raises the level at once, but one of 0.10.0 waits for the silent members.
     let has_leader = super::members::leader(members).is_some();
     let holders = members.iter().filter(|member| member.is_too_old() || has_leader && member.is_silent());
-    let labels: Vec<&str> = holders.map(|member| member.label.as_str()).collect();
+    let describe = |member: &MemberView| {
+        let version = member.status.as_ref().map_or("no answer", |status| &status.version);
+        format!("{} ({version})", member.label)
+    };
+    let labels: Vec<String> = holders.map(describe).collect();
     (!labels.is_empty()).then(|| {
         format!(
             "the cluster stays at feature level {level} because of {}, so it cannot be upgraded board by board: {}",
@@ -59,11 +73,11 @@ pub fn held_below_floor(members: &[MemberView]) -> Option<String> {
 }
 
 /// Returns a warning that names the members for which new features wait; `None` if they wait for nobody, or
-/// only for the nodes to notice that all understand them.
+/// only for the nodes to notice that all understand them. The levels up to the floor wait for nobody.
 pub fn blocked_warning(members: &[MemberView]) -> Option<String> {
     let answering = members.iter().filter(|member| member.status.is_some());
     let newest = answering.filter_map(|member| member.feature_level).max()?;
-    if newest <= active_level(members) {
+    if newest <= active_level(members).max(floor::LEVEL) {
         return None;
     }
 
@@ -94,14 +108,15 @@ mod tests {
     const JUST_NOW: Option<u64> = Some(40);
 
     /// The status of pi1, the leader of three members. Each pair has a member's supported level, if known,
-    /// and the milliseconds since it was heard. `active_level` is the cluster's level.
+    /// and the milliseconds since it was heard. `active_level` is the cluster's level. All levels
+    /// count from the floor.
     fn leader(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> StatusResponse {
-        let member = |(id, (feature_level, last_contact_ms))| Member {
+        let member = |(id, (level, last_contact_ms)): (u64, (Option<u32>, _))| Member {
             node_id: id,
             name: format!("pi{id}"),
             voter: true,
             last_contact_ms,
-            feature_level,
+            feature_level: level.map(|level| floor::LEVEL + level),
             ..Member::default()
         };
         StatusResponse {
@@ -110,7 +125,7 @@ mod tests {
             role: Role::Leader.into(),
             leader_id: 1,
             members: (1..).zip(members).map(member).collect(),
-            feature_level: active_level,
+            feature_level: floor::LEVEL + active_level,
             ..StatusResponse::default()
         }
     }
@@ -170,15 +185,15 @@ mod tests {
             role: Role::Follower.into(),
             ..leader(0, [(Some(1), JUST_NOW), own, (None, JUST_NOW)])
         };
-        let released = StatusResponse {
+        let older = StatusResponse {
             node_id: 3,
             role: Role::Follower.into(),
-            ..leader(0, [(None, JUST_NOW), (None, JUST_NOW), (None, Some(0))])
+            ..leader(0, [(None, JUST_NOW), (None, JUST_NOW), (Some(0), Some(0))])
         };
 
-        let view = view(vec![leader(0, members), upgraded, released]);
+        let view = view(vec![leader(0, members), upgraded, older]);
         let levels: Vec<Option<u32>> = view.members.iter().map(|member| member.feature_level).collect();
-        assert_eq!(levels, [Some(1), Some(1), Some(0)]);
+        assert_eq!(levels, [1, 1, 0].map(|level| Some(floor::LEVEL + level)));
         assert!(
             view.warnings.iter().any(|warning| warning.ends_with(": upgrade pi3")),
             "{:?}",

@@ -97,16 +97,18 @@ impl MemberView {
         features::is_below_floor(self.feature_level)
     }
 
-    /// Names the member's version and the remedy, if the member is too old.
-    pub(super) fn why_too_old(&self) -> Option<String> {
+    /// Names the member's version and the remedy, if the member is too old. That remedy suits only a cluster that
+    /// has reached the floor.
+    #[doc(hidden)]
+    pub fn why_too_old(&self) -> Option<String> {
         self.is_too_old().then(|| match &self.status {
             Some(status) => rules::floor::too_old(&self.label, &status.version),
-            None => {
-                format!(
-                    "{} does not answer, and last ran a version that cannot work beside this one",
-                    self.label
-                )
-            }
+            None => format!(
+                "{} last ran a version that cannot work beside {own}; install {own} there, and run \
+                 `sudo systemctl restart rusty-kv`",
+                self.label,
+                own = env!("CARGO_PKG_VERSION")
+            ),
         })
     }
 

@@ -30,6 +30,8 @@ use crate::cluster_id::ClusterId;
 use crate::survey::Survey;
 
 pub(crate) use features::is_too_old;
+#[doc(hidden)]
+pub use features::waits_for_floor;
 pub use lost::{LostView, UploadView};
 pub use member::{Intent, MemberView, Standing, short_id};
 pub use pending::{PendingView, predecessor};
@@ -157,9 +159,10 @@ fn waits(survey: &Survey, members: &[MemberView]) -> Vec<Wait> {
         )
     };
 
-    let waiting =
-        survey.answers.iter().map(|(_, status)| status).filter(|status| !status.waits_for.is_empty());
-    waiting
+    // A node that is too old does not know why it has no leader, and blames an election.
+    let statuses = survey.answers.iter().map(|(_, status)| status);
+    statuses
+        .filter(|status| !status.waits_for.is_empty() && !is_too_old(status))
         .map(|status| Wait {
             node_id: status.node_id,
             text: format!("{} waits: {}", label(status), status.waits_for),

@@ -12,12 +12,14 @@
 //! A node that does not vote may be stopped whenever a leader answers, and no membership change is in
 //! progress or waits for a learner.
 //!
-//! No member may be stopped while the cluster is held below the [floor](rules::floor): if it came back with this
-//! version, it would be cut off from the others.
+//! No running member may be stopped while the cluster is held below the [floor](rules::floor): if it came back with
+//! this version, it would be cut off from the others. Once the floor is reached, a member that is too old is of no
+//! use to the quorum, and may always be stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::StatusResponse;
+use rules::floor;
 
 use crate::view::verdict::{halves, quorum};
 use crate::view::{ClusterView, MemberView, Standing, features};
@@ -25,12 +27,20 @@ use crate::view::{ClusterView, MemberView, Standing, features};
 impl ClusterView {
     /// Returns the reasons not to stop this node now, as sentences for the user; empty if it may be stopped.
     pub fn why_not_stop(&self, node_id: u64) -> Vec<String> {
-        if self.member(node_id).is_some()
-            && let Some(why) = features::held_below_floor(&self.members)
-        {
-            return vec![why];
+        let member = self.member(node_id);
+        if self.feature_level >= floor::LEVEL && member.is_some_and(MemberView::is_too_old) {
+            return Vec::new();
         }
 
+        let mut why = self.why_needed(node_id);
+        if member.is_some_and(|member| !member.is_silent()) {
+            why.extend(features::held_below_floor(&self.members));
+        }
+        why
+    }
+
+    /// Returns the reasons why the cluster may not be able to serve without this node.
+    fn why_needed(&self, node_id: u64) -> Vec<String> {
         let Some(leader) = self.leader() else { return vec!["no leader answers".into()] };
         let mut why = pending_changes(self);
         if !self.member(node_id).is_some_and(|member| member.voter) {
@@ -38,7 +48,7 @@ impl ClusterView {
         }
 
         let others = || self.voters().filter(|voter| voter.node_id != node_id);
-        why.extend(others().filter_map(|voter| why_unreliable(voter, leader)));
+        why.extend(others().filter_map(|voter| why_unreliable(voter, leader, self.feature_level)));
         why.extend(others().filter(|voter| !agrees_on_membership(voter, leader)).map(|voter| {
             let voter = &voter.label;
             let leader = &leader.label;
@@ -79,8 +89,10 @@ fn pending_changes(view: &ClusterView) -> Vec<String> {
 }
 
 /// Returns the first reason why this voter cannot be relied on, or `None` if it can.
-fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
-    if let Some(why) = voter.why_too_old() {
+fn why_unreliable(voter: &MemberView, leader: &MemberView, active_level: u32) -> Option<String> {
+    if active_level >= floor::LEVEL
+        && let Some(why) = voter.why_too_old()
+    {
         return Some(why);
     }
 
@@ -134,7 +146,6 @@ fn membership(status: &StatusResponse) -> BTreeMap<u64, (Standing, bool)> {
 #[cfg(test)]
 mod tests {
     use proto::v1::{LearnerIntent, Member, MemberKind, Role};
-    use rules::floor;
 
     use super::*;
     use crate::survey::Survey;
@@ -313,10 +324,12 @@ mod tests {
         let mut alone = all_well(1);
         make_old(&mut alone, 1);
 
-        for (mut survey, holder) in [(one_is_old, "pi3"), (one_is_dead, "pi3"), (alone, "pi1")] {
+        let table = [(one_is_old, "pi3 (0.5.0)"), (one_is_dead, "pi3 (no answer)"), (alone, "pi1 (0.5.0)")];
+        for (mut survey, holder) in table {
             change_all(&mut survey, |status| status.feature_level = 9);
-            for member in &survey.answers[0].1.members {
-                let why = objections(&survey, member.node_id).join("\n");
+            for (_, status) in &survey.answers {
+                let why = objections(&survey, status.node_id).join("\n");
+                assert!(!why.contains("cannot work beside"), "{why}");
                 assert!(why.contains(&format!("level 9 because of {holder},")), "{why}");
                 assert!(why.ends_with(floor::UPGRADE_STEP), "{why}");
             }
@@ -336,6 +349,26 @@ mod tests {
         make_old(&mut survey, 3);
         assert_eq!(objections(&survey, 3), [""; 0]);
         assert_eq!(objections(&survey, 2), [floor::too_old("pi3", "0.5.0")]);
+
+        // The restart of pi3 ends this outage.
+        survey.answers.remove(0);
+        change_all(&mut survey, |status| status.leader_id = 0);
+        assert_eq!(objections(&survey, 3), [""; 0]);
+        assert_eq!(objections(&survey, 2), ["no leader answers"]);
+    }
+
+    #[test]
+    fn old_cluster_can_lose_only_old_boards() {
+        for (old_boards, expected) in [(3, 1), (2, 0)] {
+            let mut survey = all_well(3);
+            (1..=old_boards).for_each(|n| make_old(&mut survey, n));
+            change_all(&mut survey, |status| status.feature_level = 9);
+
+            let view = ClusterView::of(&survey);
+            let why = Vec::from_iter(features::held_below_floor(&view.members));
+            assert_eq!(view.verdict, crate::view::Verdict::Degraded { can_lose: expected, why });
+            assert_eq!(view.warnings, [""; 0]);
+        }
     }
 
     #[test]

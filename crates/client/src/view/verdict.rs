@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use rules::health::{Condition, Effect};
 
-use crate::view::{MemberView, Standing};
+use crate::view::{MemberView, Standing, features};
 
 /// The state of the whole cluster. `can_lose` is how many more voters may fail without the loss of the
 /// quorum, and `why` has the reasons as sentences for the user.
@@ -45,6 +45,7 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
 
     let halves = halves(members);
     let mut faults = own_faults(members, &voters);
+    faults.extend(floor_faults(members, leader));
 
     // To serve, the cluster needs a leader, and a quorum of voters that are present and can write.
     let Some(leader) = leader else {
@@ -92,8 +93,6 @@ fn unavailable(why: String, faults: Vec<HealthFault>) -> Verdict {
 fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<HealthFault> {
     let all: Vec<&MemberView> = members.iter().collect();
     let faults = [
-        // Its peers refuse a member that is too old, so it is as good as down. That is no fault of the network.
-        faults_where(Condition::BoardDown, &all, MemberView::why_too_old),
         faults_where(Condition::BoardDown, voters, silence),
         faults_where(Condition::MemberSuspect, &all, suspicion),
         faults_where(Condition::DiskSlow, voters, hung_disk),
@@ -102,6 +101,19 @@ fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<HealthFault
         differing_states(members),
     ];
     faults.into_iter().flatten().collect()
+}
+
+/// Returns one fault for a cluster that is held below the floor, or else one for each member that is too old.
+fn floor_faults(members: &[MemberView], leader: Option<&MemberView>) -> Vec<HealthFault> {
+    let Some(text) = features::held_below_floor(members) else {
+        return faults_where(Condition::BoardDown, &Vec::from_iter(members), MemberView::why_too_old);
+    };
+
+    // Old and new nodes refuse each other, so those of the other kind than the leader are as good as down.
+    let is_leader_old = leader.is_some_and(MemberView::is_too_old);
+    let cut_off = members.iter().filter(|member| member.is_too_old() != is_leader_old);
+    let node_ids = cut_off.map(|member| member.node_id).collect();
+    vec![HealthFault { condition: Condition::BoardDown, node_ids, text }]
 }
 
 /// One fault for each member for which `check` returns a text.
@@ -151,7 +163,7 @@ fn short_of_quorum(halves: &[Vec<&MemberView>], is_up: impl Fn(&MemberView) -> b
 }
 
 fn silence(voter: &MemberView) -> Option<String> {
-    (voter.status.is_none() && !voter.is_too_old()).then(|| format!("{} does not answer", voter.label))
+    voter.status.is_none().then(|| format!("{} does not answer", voter.label))
 }
 
 fn suspicion(member: &MemberView) -> Option<String> {
@@ -165,7 +177,7 @@ fn hung_disk(voter: &MemberView) -> Option<String> {
 fn unheard(voter: &MemberView, leader: &MemberView) -> Option<String> {
     let is_unheard = voter.status.is_some()
         && voter.suspect().is_none()
-        && !voter.is_too_old()
+        && voter.is_too_old() == leader.is_too_old()
         && !is_present(voter, leader);
     is_unheard
         .then(|| format!("{} answers, but the leader {} has not heard it lately", voter.label, leader.label))

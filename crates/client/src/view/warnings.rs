@@ -45,7 +45,6 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
             member.files_to_fetch().map(|files| format!("{} has yet to fetch {files}", member.label)),
         );
     }
-    warnings.extend(features::held_below_floor(members));
     warnings.extend(features::blocked_warning(members));
     warnings
 }

@@ -55,6 +55,48 @@ pub async fn from_floor(node: Arc<Node>, task: impl Future<Output = ()>) {
     }
 }
 
+/// Says what this node waits for, if the floor keeps it from serving: it has no leader and some voters are too old,
+/// or its leader has not raised the level.
+pub fn floor_wait(node: &Node, status: &EngineStatus) -> Option<String> {
+    let Some(leader) = status.leader else {
+        let is_too_old = |id: &NodeId| node.book.level_of(*id).is_some_and(|level| level < FLOOR);
+        let names = node.book.names(status.membership.voters.iter().copied().filter(is_too_old));
+        return (!names.is_empty())
+            .then(|| format!("a leader, but cannot work with the old version on {names}; upgrade there"));
+    };
+
+    // A leader of this version raises the level with the first entries of its term.
+    let has_caught_up = status.last.term == status.term && status.applied >= status.commit.max(1);
+    (status.level < FLOOR && leader != node.id && has_caught_up).then(|| {
+        format!(
+            "feature level {FLOOR}, without which it serves no reads; restart the leader {} with this version, or \
+             run `sudo rusty-kv leader transfer {}`",
+            node.book.names([leader]),
+            node.config.node_name
+        )
+    })
+}
+
+/// Logs whenever the floor has kept this node from serving for some seconds. Ends when the floor is reached.
+pub async fn warn_below_floor(node: Arc<Node>) {
+    /// Even a leader of this version needs a moment to raise the level.
+    const PATIENCE_POLLS: u32 = 3;
+
+    let Some(member) = node.member() else { return };
+    let mut polls = 0;
+    while !node.is_stopping() && member.engine.status().level < FLOOR {
+        if let Some(wait) = floor_wait(&node, &member.engine.status()) {
+            polls += 1;
+            if polls == PATIENCE_POLLS {
+                log::warn!("this node waits for {wait}");
+            }
+        } else {
+            polls = 0;
+        }
+        sleep(PERIOD).await;
+    }
+}
+
 /// The exclusive right, on this node, to raise the level or to admit a node.
 #[derive(Debug)]
 pub struct LevelGuard<'a> {

@@ -28,7 +28,7 @@ use crate::{
     locks::{Locks, expire_leases},
     media::picture_index::build_picture_index,
     membership::{
-        features::{from_floor, raise_level_when_supported},
+        features::{from_floor, raise_level_when_supported, warn_below_floor},
         replacement::replace_failed_voters,
     },
     objects::expire_uploads,
@@ -159,6 +159,7 @@ fn run(
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(raise_level_when_supported(node.clone()));
+    tokio::spawn(warn_below_floor(node.clone()));
     tokio::spawn(from_floor(node.clone(), build_picture_index(node.clone())));
     tokio::spawn(expire_uploads(node.clone()));
     tokio::spawn(from_floor(node.clone(), enforce_bucket_rules(node.clone())));

@@ -20,7 +20,7 @@ use crate::{
 };
 use client::{
     ClusterId, Kind, Survey,
-    view::{CERTIFICATE_WARNING_S, ClusterView, DAY_S, MemberView, Verdict},
+    view::{CERTIFICATE_WARNING_S, ClusterView, DAY_S, MemberView, Verdict, waits_for_floor},
 };
 
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -62,6 +62,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     );
     findings.push(multicast(facts, &members));
     findings.push(versions(survey, &view));
+    findings.extend(members.iter().filter_map(|member| follower_below_floor(member)));
     findings.extend(backup(facts, survey));
     findings.extend(certificates(&members));
     findings
@@ -338,6 +339,17 @@ fn versions(survey: &Survey, view: &ClusterView) -> ClusterFinding {
                 already: sudo rusty-kv can-stop && sudo systemctl restart rusty-kv";
     Finding::attention(CHECK, all.join("; "), advice, next)
         .because(AlertMapping::Advice(Advice::MixedVersions))
+}
+
+/// Reports a member that serves no reads, because its leader has not raised the feature level to the floor.
+fn follower_below_floor(member: &MemberView) -> Option<ClusterFinding> {
+    let status = member.status.as_ref().filter(|status| status.leader_id != 0 && waits_for_floor(status))?;
+    let detail = format!("{} waits for {}", member.label, status.waits_for);
+    let next = format!("sudo rusty-kv leader transfer {}", member.name);
+    Some(
+        Finding::broken("versions", detail, "Reads and uploads fail at that board meanwhile.", &next)
+            .because(AlertMapping::Advice(Advice::MixedVersions)),
+    )
 }
 
 /// Checks the node certificate that expires first. Returns `None` in an open cluster, which has none.
