@@ -343,6 +343,11 @@ impl Retry {
         }
         match result {
             Ok(node) if node.is_too_old() => self.skip_too_old(&node),
+            Ok(node) if crate::view::waits_for_floor(&node.identity) => {
+                let text = format!("{} waits for {}", node.identity.name, node.identity.waits_for);
+                self.skip(peer.clone(), NodeError::Refused(Reason::NoLeader, text));
+                self.pool.routes(|routes| routes.record_silence(peer));
+            }
             Ok(node) if node.cluster().is_some() => {
                 self.off_after = self.off_after.max(2 * node.round_trip());
                 return Some(node);
