@@ -41,6 +41,7 @@ pub mod media_probe;
 pub mod media_type;
 mod mirrors;
 mod multipart;
+mod old_files;
 mod principal;
 mod read;
 mod receivers;

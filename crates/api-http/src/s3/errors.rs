@@ -64,6 +64,17 @@ pub fn conflict() -> S3Error {
     s3_error!(ConditionalRequestConflict, "the object changed meanwhile; look at it and try again")
 }
 
+/// Returns the error for a file that would evict newer ones. Clients do not retry its status, and do not take it
+/// for a wrong access key.
+pub fn older_than_bucket() -> S3Error {
+    with_status(
+        StatusCode::CONFLICT,
+        "OlderThanBucket",
+        "the bucket is full, and this file is older than its oldest one, so newer files would be deleted for it; \
+         send only recent files (rclone: --max-age), check the sender's clock, or make room",
+    )
+}
+
 /// Converts an error from reading a request's body. The error types of `s3s` are private, so they are
 /// recognized by their text.
 pub fn broken_body(error: &StdError) -> S3Error {

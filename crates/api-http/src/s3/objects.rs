@@ -20,7 +20,7 @@ use super::{
     buckets::require_bucket,
     checksums::{BodySource, ExpectedChecksums, receive},
     conditions::{Precondition, etags},
-    errors::conflict,
+    errors::{conflict, older_than_bucket},
     headers::{kept, map},
     keys::{may, no_version, object_key},
     payload::Payload,
@@ -71,7 +71,7 @@ pub async fn write(
     let NewObject { bucket, name, headers, is_signed, size } = object;
     let key = object_key(bucket, name)?;
     let precondition = Precondition::of(headers, store, &key)?;
-    let mut stored_headers = kept(headers, is_signed)?;
+    let mut metadata = Metadata { headers: kept(headers, is_signed)?, ..Metadata::written(now()) };
 
     // A camera that may only add files cannot choose another name if this one is taken, and would lose the
     // picture. So the node chooses one.
@@ -87,11 +87,14 @@ pub async fn write(
     } else {
         precondition.condition_for(store, bucket, &key, headers, size).await?
     };
+    if store.would_evict_newer(&key, size, &metadata).await.map_err(to_s3)? {
+        return Err(older_than_bucket());
+    }
 
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
     let (mut uploaded, checksum_headers) = receive(upload, body, expected).await?;
-    stored_headers.extend(checksum_headers.iter().cloned());
-    let metadata = Metadata { headers: stored_headers, ..Metadata::written(now()) };
+    metadata.headers.extend(checksum_headers.iter().cloned());
+    metadata.written = now();
 
     let mut response_headers = checksum_headers;
     match store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await {

@@ -20,6 +20,7 @@ use super::{
     checksums::{ExpectedChecksums, receive},
     conditions::{Precondition, ReadConditions, date},
     copy::{source, source_key},
+    errors::older_than_bucket,
     headers::{kept, map},
     keys::{may, object_key},
     payload::Payload,
@@ -48,6 +49,10 @@ pub async fn begin(
     precondition.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
     let metadata = Metadata { headers, ..Metadata::written(now()) };
+    if store.would_evict_newer(&key, None, &metadata).await.map_err(to_s3)? {
+        return Err(older_than_bucket());
+    }
+
     let id = store.begin_multipart(key, metadata).await.map_err(to_s3)?;
     Ok(S3Response::new(CreateMultipartUploadOutput {
         bucket: Some(input.bucket.clone()),

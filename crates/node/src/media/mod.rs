@@ -18,7 +18,9 @@ use rules::{
 };
 
 pub use self::{
-    times::{RECORDING_TIME, VIDEO_TIME, is_plausible, keep_time, mtime_ns, time_of, with_mtime},
+    times::{
+        RECORDING_TIME, VIDEO_TIME, credible_mtime_ms, is_plausible, keep_time, mtime_ns, time_of, with_mtime,
+    },
     values::{StoredValue, of_operation, of_stored, unread},
 };
 

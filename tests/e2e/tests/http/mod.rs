@@ -21,6 +21,7 @@ mod invalid_requests;
 mod javascript;
 mod key_examples;
 mod memory;
+mod old_files;
 mod rclone;
 mod restic;
 mod reverse_proxy;

@@ -290,9 +290,13 @@ fn former_own_time(metadata: &Metadata) -> Option<FileTime> {
 
 /// Returns the modification time if it is credible. It is in whole seconds, so that files that were copied
 /// together are in the order of their names.
-fn modification_time(metadata: &Metadata) -> Option<FileTime> {
+pub fn credible_mtime_ms(metadata: &Metadata) -> Option<i64> {
     let ms = mtime_ns(metadata)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
-    is_from_set_clock(ms, metadata).then_some(FileTime::Utc(ms))
+    is_from_set_clock(ms, metadata).then_some(ms)
+}
+
+fn modification_time(metadata: &Metadata) -> Option<FileTime> {
+    credible_mtime_ms(metadata).map(FileTime::Utc)
 }
 
 fn write_time(metadata: &Metadata) -> FileTime {

@@ -1,0 +1,185 @@
+//! Keeps old files from evicting newer ones, for clients that do not check this themselves.
+//!
+//! A bucket with `delete-oldest` deletes in the order of arrival. A tool that sends whatever the bucket lacks, as
+//! `rclone copy` does, would bring back the evicted pictures, and they would push out today's. Our own client has
+//! the finer rule of `transfer::eviction`.
+//!
+//! A file's *stated time* is the modification time among its headers. A time that is in doubt refuses nothing.
+
+use node::{
+    clock::now,
+    media::{credible_mtime_ms, is_plausible, mtime_ns},
+    retention::has_headroom_for,
+};
+use replica::{
+    Key, Metadata, WallTime,
+    state::{self, Bucket, WhenFull},
+};
+
+use crate::{error::Result, handle::Handle, keys::bucket_of, principal::Access, view::View};
+
+/// A file that a client is about to send.
+struct NewFile {
+    key: Key,
+    /// `None` if the client has not announced the size.
+    size: Option<u64>,
+    stated_ms: i64,
+}
+
+impl Handle {
+    /// Returns whether a file with this metadata is older than the oldest file of its bucket, and could be stored
+    /// only by evicting. Such an upload is to be refused before its body. `size` is `None` if it is unknown.
+    pub async fn would_evict_newer(&self, key: &Key, size: Option<u64>, metadata: &Metadata) -> Result<bool> {
+        self.principal().check(Access::Add, key.as_bytes())?;
+        let Some(stated_ms) = credible_mtime_ms(metadata) else { return Ok(false) };
+
+        let file = NewFile { key: key.clone(), size, stated_ms };
+        let are_disks_full = !has_headroom_for(self.node(), size.unwrap_or(0));
+        self.view(move |view| file.would_evict_newer(view, are_disks_full, now())).await
+    }
+}
+
+impl NewFile {
+    // This reads files that the principal may not see. It reveals only that they are newer.
+    fn would_evict_newer(&self, view: View<'_>, are_disks_full: bool, now: WallTime) -> Result<bool> {
+        let Some(bucket) = state::bucket(view.state, &bucket_of(self.key.as_bytes()))? else {
+            return Ok(false);
+        };
+        // The oldest file is not known before the index is complete.
+        if bucket.rules.when_full != WhenFull::DeleteOldest || bucket.is_being_indexed {
+            return Ok(false);
+        }
+        if !are_disks_full && !self.fills(view, &bucket)? {
+            return Ok(false);
+        }
+
+        let Some(oldest) = state::age_entries(view.state, &bucket.name, 0, 1)?.into_iter().next() else {
+            return Ok(false);
+        };
+        let metadata = state::head(view.state, &oldest.key)?.and_then(|head| head.metadata);
+        Ok(metadata.and_then(|oldest| earliest_ms(&oldest, now)).is_some_and(|ms| self.stated_ms < ms))
+    }
+
+    /// Whether this file takes the bucket to its maximum size. A file of unknown size counts as an average one.
+    fn fills(&self, view: View<'_>, bucket: &Bucket) -> Result<bool> {
+        let (Some(max_bytes), Some(usage)) = (bucket.rules.deletes_above(), bucket.usage) else {
+            return Ok(false);
+        };
+        let size = self.size.unwrap_or(usage.bytes / usage.values.max(1));
+        let replaced_bytes = state::head(view.state, self.key.as_bytes())?.map_or(0, |head| head.meta.size);
+        let growth_bytes = size.saturating_sub(replaced_bytes);
+
+        // Each eviction frees some slack. Old files would take that again and again.
+        let full_bytes = max_bytes - rules::eviction_slack_bytes(max_bytes);
+        Ok(growth_bytes > 0 && usage.bytes.saturating_add(growth_bytes) > full_bytes)
+    }
+}
+
+/// Returns the earlier of a stored file's arrival and its stated time; `None` if either is in doubt or in the
+/// future. Without a stated time the arrival counts alone, but only if it is from a synchronized clock.
+fn earliest_ms(stored: &Metadata, now: WallTime) -> Option<i64> {
+    let arrival_ms = i64::try_from(stored.written.ms).ok()?;
+    let now_ms = i64::try_from(now.ms).ok()?;
+    if !is_plausible(stored.written) || arrival_ms > now_ms {
+        return None;
+    }
+    if mtime_ns(stored).is_none() {
+        // Stated times are compared in whole seconds.
+        return stored.written.is_certain.then_some(arrival_ms - arrival_ms % 1_000);
+    }
+
+    let stated_ms = credible_mtime_ms(stored)?;
+    (stated_ms <= now_ms).then_some(stated_ms.min(arrival_ms - arrival_ms % 1_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use node::media::with_mtime;
+    use replica::{
+        Condition, Operation, Value,
+        state::{AccessRole, BucketChange, BucketRules},
+    };
+
+    use super::*;
+    use crate::fixture::Fixture;
+
+    const DAY_MS: i64 = 86_400_000;
+    const NOW: WallTime = WallTime { ms: 1_800_000_000_000, is_certain: true };
+    const FILE_BYTES: u64 = 1_000;
+
+    fn days_ago(days: i64) -> i64 {
+        NOW.ms.cast_signed() - days * DAY_MS
+    }
+
+    fn metadata(arrival_ms: i64, is_certain: bool, stated_ms: Option<i64>) -> Metadata {
+        let written = WallTime { ms: arrival_ms.cast_unsigned(), is_certain };
+        with_mtime(Metadata::written(written), stated_ms.map(|ms| ms * 1_000_000))
+    }
+
+    /// A bucket with room for two and a half files, seen by a camera that may read none of these.
+    fn bucket(when_full: WhenFull, files: &[Metadata]) -> Fixture {
+        let rules = BucketRules { max_bytes: Some(FILE_BYTES * 5 / 2), when_full, keep_s: None };
+        let set_rules = Operation::Bucket(BucketChange::SetRules { name: "cams".into(), rules, now: NOW });
+        let index = Operation::Bucket(BucketChange::ListOlder { name: "cams".into() });
+        let stores = files.iter().enumerate().map(|(number, metadata)| Operation::Store {
+            key: Key::new(format!("cams/door/{number}").into_bytes()).unwrap(),
+            value: Value::Inline(vec![0; FILE_BYTES as usize]),
+            condition: Condition::Always,
+            metadata: metadata.clone(),
+            in_bucket: true,
+        });
+        Fixture::applying([set_rules, index].into_iter().chain(stores))
+            .with_access_key(AccessRole::Add, "cams/garden/")
+    }
+
+    fn file(key: &str, size: Option<u64>, age_days: i64) -> NewFile {
+        NewFile { key: Key::new(key.as_bytes().to_vec()).unwrap(), size, stated_ms: days_ago(age_days) }
+    }
+
+    #[test]
+    fn an_old_file_is_refused_only_if_it_would_evict() {
+        let stored = [10, 1].map(|days| metadata(days_ago(days), true, None));
+        let refuses = |when_full, count: usize, file: NewFile, are_disks_full| {
+            file.would_evict_newer(bucket(when_full, &stored[..count]).view(), are_disks_full, NOW).unwrap()
+        };
+        let old = |size| file("cams/garden/a", size, 11);
+        let evicts = WhenFull::DeleteOldest;
+
+        assert!(refuses(evicts, 2, old(Some(FILE_BYTES)), false));
+        assert!(refuses(evicts, 2, old(None), false));
+        assert!(refuses(evicts, 1, old(Some(FILE_BYTES)), true));
+
+        assert!(!refuses(evicts, 2, file("cams/garden/a", Some(FILE_BYTES), 9), true), "the oldest is older");
+        assert!(!refuses(evicts, 2, old(Some(FILE_BYTES / 4)), false), "it fits");
+        assert!(!refuses(evicts, 1, old(None), false), "an average file fits");
+        assert!(!refuses(evicts, 2, file("cams/door/1", Some(FILE_BYTES), 11), false), "it replaces a file");
+        assert!(!refuses(evicts, 0, old(Some(FILE_BYTES)), true), "the bucket is empty");
+        assert!(!refuses(WhenFull::Refuse, 2, old(Some(FILE_BYTES)), true));
+    }
+
+    #[test]
+    fn the_oldest_file_counts_with_its_earlier_time_unless_one_is_in_doubt() {
+        let ago = |days| Some(days_ago(days));
+        for (arrival_ms, is_certain, stated_ms, expected) in [
+            (days_ago(2), true, ago(30), ago(30)),
+            (days_ago(2), false, ago(30), ago(30)),
+            (days_ago(2), false, ago(1), ago(2)),
+            (days_ago(2), true, None, ago(2)),
+            (days_ago(2), false, None, None),
+            (days_ago(-1), true, ago(30), None),
+            (days_ago(2), false, ago(-1), None),
+            (days_ago(2), true, Some(DAY_MS), None),
+            (DAY_MS, false, ago(30), None),
+        ] {
+            let stored = metadata(arrival_ms, is_certain, stated_ms);
+            assert_eq!(earliest_ms(&stored, NOW), expected, "{stored:?}");
+        }
+    }
+
+    #[test]
+    fn a_camera_whose_clock_was_never_set_states_no_time() {
+        for unset_ms in [0, 40 * DAY_MS, 946_684_800_000] {
+            assert_eq!(credible_mtime_ms(&metadata(days_ago(0), true, Some(unset_ms))), None);
+        }
+    }
+}
