@@ -1,6 +1,7 @@
 //! Sends a blob to one peer: as a stream while it arrives, or from this disk once it is complete.
 //!
 //! [`push_queue`](crate::local_blobs::push_queue) decides how many pushes run, and which ones wait.
+//! [`push_pacing`](crate::local_blobs::push_pacing) makes the large ones that run yield to the pictures.
 
 use std::{
     pin::pin,
@@ -10,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use dial::{Meter, PROGRESS_MIN_BYTES};
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{FuturesUnordered, unfold};
 use proto::{
     details,
     v1::{self as wire, Reason},
@@ -22,7 +23,7 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout, timeout_at},
 };
-use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
+use tokio_stream::{Stream, StreamExt as _};
 use tonic::Status;
 
 use crate::{
@@ -30,6 +31,7 @@ use crate::{
     local_blobs::{
         progress::{BlobProgress, TransferCounter},
         push_links::PushLink,
+        push_pacing::{KnownSize, PacedPush},
         push_queue::PushSlot,
         serve,
     },
@@ -62,6 +64,9 @@ pub struct Push {
     traffic: Arc<OnceLock<Traffic>>,
     /// The slot, which the task holds until the transfer ends.
     slot: Weak<Mutex<PushSlot>>,
+    /// The bytes of all chunks that were queued so far.
+    queued_bytes: u64,
+    known_size: KnownSize,
 }
 
 /// Why a peer did not take a blob.
@@ -159,6 +164,8 @@ impl Push {
         let traffic = Arc::new(OnceLock::new());
         let weak_traffic = Arc::downgrade(&traffic);
         let counter = progress.begin_transfer(peer);
+        let known_size = KnownSize::default();
+        let task_size = known_size.clone();
         let task = tokio::spawn(async move {
             let _slot = task_slot;
             let failed = |reason: String| PushError { reason, outcome: PushOutcome::Failed };
@@ -170,10 +177,14 @@ impl Push {
                 traffic.get_or_init(|| link.traffic.clone());
             }
 
+            let queue = node.blobs.pushes_to(peer);
+            let meter = link.meter.clone();
+            let paced = Arc::new(queue.pacer.begin(task_size, move || meter.counts()));
             // The queued chunks of a dropped transfer would occupy a slow link for nothing.
-            let stream = ReceiverStream::new(stream).take_while(move |_| weak_traffic.strong_count() > 0);
-            let delivered = node.blobs.pushes_to(peer).delivered.clone();
-            match count_delivered(&link.meter, counter, &delivered, link.client.push_blob(stream)).await {
+            let stream =
+                in_pieces(stream, paced.clone()).take_while(move |_| weak_traffic.strong_count() > 0);
+            match count_delivered(&link.meter, counter, &queue.delivered, link.client.push_blob(stream)).await
+            {
                 Ok(have) => {
                     node.blobs.links.keep(link);
                     Ok(have.into_inner())
@@ -191,17 +202,27 @@ impl Push {
             }
         });
 
-        Push { peer, parts, task, traffic, slot }
+        Push { peer, parts, task, traffic, slot, queued_bytes: 0, known_size }
     }
 
     pub fn peer(&self) -> NodeId {
         self.peer
     }
 
+    /// Records the size that the blob is going to have. Otherwise it counts as large only once its chunks show that.
+    pub fn expect_size(&self, size: u64) {
+        self.known_size.raise_to(size);
+    }
+
     /// Queues a chunk. Returns false once the transfer has failed; the peer is then sent the whole file
     /// again, or fetches it.
     async fn write(&mut self, chunk: Bytes) -> bool {
-        self.send_part(wire::push_blob_request::Part::Chunk(chunk)).await
+        // The caller may cancel this and repeat it, so the chunk is added only afterwards.
+        let queued_bytes = self.queued_bytes + chunk.len() as u64;
+        self.known_size.raise_to(queued_bytes);
+        let is_queued = self.send_part(wire::push_blob_request::Part::Chunk(chunk)).await;
+        self.queued_bytes = queued_bytes;
+        is_queued
     }
 
     /// Sends a chunk on each transfer, and returns those that continue. Slow ones are dropped after
@@ -303,6 +324,7 @@ impl Push {
         let Some(slot) = blob.wait_for_slot(peer, request.size).await else { return false };
 
         let mut push = Push::open(node.clone(), *cluster_id, peer, slot, progress);
+        push.expect_size(request.size);
         let mut chunks = serve(node.blobs.clone(), request.hash, 0..request.size, !node.disk.is_full());
         while let Some(chunk) = chunks.recv().await {
             let Ok(chunk) = chunk else { return false };
@@ -318,6 +340,25 @@ impl Push {
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
         matches!(unless_stalled(STALL_TIMEOUT, bytes, self.parts.send(part(body))).await, Ok(Ok(())))
     }
+}
+
+/// Returns the queued messages of a transfer, with each chunk in the pieces that `paced` allows.
+fn in_pieces(
+    parts: mpsc::Receiver<wire::PushBlobRequest>,
+    paced: Arc<PacedPush>,
+) -> impl Stream<Item = wire::PushBlobRequest> {
+    use wire::push_blob_request::Part;
+
+    unfold((parts, paced, Bytes::new()), |(mut parts, paced, mut chunk)| async move {
+        if chunk.is_empty() {
+            match parts.recv().await? {
+                wire::PushBlobRequest { part: Some(Part::Chunk(next)) } => chunk = next,
+                message => return Some((message, (parts, paced, chunk))),
+            }
+        }
+        let piece = paced.next_piece(&mut chunk).await;
+        Some((part(Part::Chunk(piece)), (parts, paced, chunk)))
+    })
 }
 
 /// Waits for the call of a transfer, and counts the bytes that its connection delivers meanwhile: in
@@ -379,7 +420,15 @@ mod tests {
             while stream.recv().await.is_some() {}
             Ok(wire::Have::default())
         });
-        Push { peer: NodeId(peer), parts, task, traffic: Arc::default(), slot: Weak::new() }
+        Push {
+            peer: NodeId(peer),
+            parts,
+            task,
+            traffic: Arc::default(),
+            slot: Weak::new(),
+            queued_bytes: 0,
+            known_size: KnownSize::default(),
+        }
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::push_pacing::{LARGE_MIN_BYTES, PushPacer};
 use crate::net::traffic::Traffic;
 
 pub const PUSHES_MAX: usize = 16;
@@ -26,7 +27,7 @@ const LIMITS: [Limit; 6] = [
     // The smallest part of a video that an S3 client sends.
     Limit { min_bytes: 5 << 20, pushes_max: 11 },
     Limit { min_bytes: 2 << 20, pushes_max: 12 },
-    Limit { min_bytes: 1 << 20, pushes_max: 13 },
+    Limit { min_bytes: LARGE_MIN_BYTES, pushes_max: 13 },
     Limit { min_bytes: 0, pushes_max: PUSHES_MAX },
 ];
 
@@ -43,6 +44,8 @@ pub struct PushQueue {
     permits: [Arc<Semaphore>; LIMITS.len()],
     /// The bytes that the peer has taken, of all pushes together.
     pub delivered: Traffic,
+    /// Shares the link among the running pushes.
+    pub pacer: Arc<PushPacer>,
 }
 
 /// The right to run one push, until this is dropped. It has the permits for the last few of `LIMITS`.
@@ -52,7 +55,7 @@ pub struct PushSlot(Vec<OwnedSemaphorePermit>);
 impl Default for PushQueue {
     fn default() -> PushQueue {
         let permits = LIMITS.map(|limit| Arc::new(Semaphore::new(limit.pushes_max)));
-        PushQueue { permits, delivered: Traffic::default() }
+        PushQueue { permits, delivered: Traffic::default(), pacer: Arc::default() }
     }
 }
 
