@@ -7,7 +7,7 @@
 //!   their oldest files get all of them by age, and none that would evict newer ones (`restore_order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -15,7 +15,10 @@ use proto::v1::{
     BackupRecord, Bucket, BucketRules, RestoreKeysRequest, RestoreResult, restore_value_request::Header,
 };
 use rules::TRASH_DEFAULT_S;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::{
+    sync::Semaphore,
+    task::{JoinSet, spawn_blocking},
+};
 
 use crate::{
     manifest::{self, Manifest},
@@ -31,6 +34,7 @@ use transfer::{
     failure::is_fatal,
     pacer::Pacer,
     remote_lookup::{RemoteLookup, has_hash},
+    room_wait::RoomWait,
     text::counted,
     wait_notice,
 };
@@ -43,6 +47,8 @@ const BATCH_BYTES: usize = 256 << 10;
 const BATCHES_MAX: usize = 4;
 /// Limit on concurrent blob uploads.
 const BLOBS_MAX: usize = 4;
+/// Limit on the blobs that are being sent, or wait for space that other uploads hold.
+const BLOBS_STARTED_MAX: usize = 128;
 /// Once this many blobs are pending, they are sorted by age and sent. Each takes about 200 bytes of memory.
 const ORDERED_MAX: usize = 200_000;
 
@@ -59,6 +65,8 @@ pub struct Restorer<'a> {
     pub evicts_newer: bool,
     /// Makes `buckets` only report what it would do. `keys` ignores this: a dry run calls `preview` instead.
     pub dry_run: bool,
+    /// How long to wait for space that other uploads hold, once no blob advances.
+    pub room_timeout: Duration,
     pub progress: Arc<dyn Progress>,
 }
 
@@ -359,12 +367,17 @@ impl Restorer<'_> {
         blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
         let pacer = Arc::new(Pacer::new(BLOBS_MAX));
+        let room = Arc::new(RoomWait::new(self.room_timeout));
+        // A blob holds a permit during its first attempt only, so that none waits behind one that lacks room.
+        let permits = Arc::new(Semaphore::new(BLOBS_MAX));
         let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
 
         loop {
-            while tasks.len() < BLOBS_MAX
+            while tasks.len() < BLOBS_STARTED_MAX
+                && let Ok(permit) = permits.clone().try_acquire_owned()
                 && let Some(record) = blobs.next()
             {
+                let room = room.clone();
                 let client = self.client.clone();
                 let progress = self.progress.clone();
                 let repository = self.repository.clone();
@@ -381,8 +394,16 @@ impl Restorer<'_> {
                     let hash = hash.expect("only large values are blobs");
                     let path = repository.path_of(FileKind::Blob, &hash);
                     let mut on_progress = |moved, _| file_progress.moved(moved);
-                    let result =
-                        pacer.run(record.size, client.restore_value(header, &path, &mut on_progress)).await;
+                    let attempt = room.track(client.restore_value(header.clone(), &path, &mut on_progress));
+                    let mut result = pacer.run(record.size, attempt).await;
+                    drop(permit);
+
+                    while let Err(error) = &result
+                        && let Ok(_turn) = room.next_turn(error.clone()).await
+                    {
+                        result =
+                            room.track(client.restore_value(header.clone(), &path, &mut on_progress)).await;
+                    }
                     if result.is_ok() {
                         file_progress.end();
                     } else {
@@ -397,7 +418,13 @@ impl Restorer<'_> {
                 });
             }
 
-            let Some(task_result) = tasks.join_next().await else { return Ok(()) };
+            let may_start_more = blobs.len() > 0 && tasks.len() < BLOBS_STARTED_MAX;
+            let joined = tokio::select! {
+                biased;
+                joined = tasks.join_next() => joined,
+                _ = permits.acquire(), if may_start_more => continue,
+            };
+            let Some(task_result) = joined else { return Ok(()) };
             match task_result.expect("a request does not panic") {
                 (record, Ok(result)) => self.record_result(&record, result, report),
                 (_, Err(error)) if is_fatal(&error) => return Err(error),

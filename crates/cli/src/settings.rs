@@ -104,6 +104,11 @@ impl Settings {
             ..default
         }
     }
+
+    /// Returns how long a job that stores nothing waits for space that other uploads hold.
+    pub fn room_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(transfer::room_wait::DEFAULT_TIMEOUT)
+    }
 }
 
 /// Parses a comma-separated list of addresses, and drops duplicates.

@@ -25,6 +25,7 @@ mod prefix;
 mod protocol;
 mod recovery;
 mod replacing;
+mod room_in_use;
 mod sessions;
 mod space;
 mod standard;

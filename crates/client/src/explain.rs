@@ -337,6 +337,9 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         Reason::NoRoom => {
             "delete values that are not needed, or free disk space on the nodes; `rusty-kv status` names them"
         }
+        Reason::RoomInUse => {
+            "try again when the running uploads have ended; they hold the space that this needs"
+        }
         // This rejection means that a fixed limit is reached, and the node's message names it.
         Reason::Overloaded if kind == Kind::Rejected => "",
         Reason::Overloaded => "try again with fewer requests at a time",

@@ -10,6 +10,7 @@
 //! - `bucket_rules` predicts how much a change of a bucket's rules would delete.
 //! - `eviction` keeps old files from pushing newer ones out of a bucket.
 //! - `pacer` decides how many files are in flight.
+//! - `room_wait` retries the files whose space other uploads hold.
 //! - `failure` decides which errors end the whole transfer.
 //!
 //! Messages:
@@ -28,5 +29,6 @@ pub mod names;
 pub mod pacer;
 pub mod quote;
 pub mod remote_lookup;
+pub mod room_wait;
 pub mod text;
 pub mod wait_notice;

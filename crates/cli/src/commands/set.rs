@@ -22,6 +22,7 @@ use crate::{
     undo::ChangedKeys,
 };
 use client::{Client, Condition, Error, Kind, Meta, Ready, Source, Transacted, Value, Written, standard};
+use transfer::room_wait::{RoomWait, is_room_in_use};
 
 const STDIN: &str = "/dev/stdin";
 
@@ -71,12 +72,12 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     let exit = match args.ttl {
         Some(ttl) => store_with_ttl(key, source, condition, ttl, &client, console).await,
         None => {
-            let value = Ready::of(source).await?;
+            let value = NewValue::open(source, false).await?;
             // Look up the old value only for a file. Replacing a plain value is what `set` is for, and must
             // cost no second request.
             let target =
                 if is_file { TargetKey::find(&client, key, None).await? } else { TargetKey::unchecked(key) };
-            store(&target, value, condition, &client, console).await
+            store(&target, value, condition, &client, settings, console).await
         }
     }?;
 
@@ -105,12 +106,36 @@ impl Drop for UndoOnDrop<'_> {
     }
 }
 
+/// A value that is ready to be sent.
+pub struct NewValue {
+    ready: Ready,
+    /// The regular file from which the value can be read again; `None` if there is none, as for a pipe.
+    path: Option<PathBuf>,
+    keeps_mtime: bool,
+}
+
+impl NewValue {
+    /// Opens a source. With `keeps_mtime`, a file is stored with its modification time.
+    pub async fn open(source: Source, keeps_mtime: bool) -> Result<NewValue, Error> {
+        let Source::File(path) = source else {
+            return Ok(NewValue { ready: Ready::of(source).await?, path: None, keeps_mtime });
+        };
+        let ready = if keeps_mtime {
+            Ready::with_mtime(&path).await?
+        } else {
+            Ready::of(Source::File(path.clone())).await?
+        };
+        Ok(NewValue { ready, path: path.is_file().then_some(path), keeps_mtime })
+    }
+}
+
 /// Stores a value, and prints the result, including whether different contents were replaced.
 pub async fn store(
     target: &TargetKey,
-    value: Ready,
+    mut value: NewValue,
     condition: Option<Condition>,
     client: &Client,
+    settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
     let key = &target.key[..];
@@ -119,7 +144,31 @@ pub async fn store(
 
     let bar = TransferBar::new(console).waiting_for(stall_notice::CLUSTER);
     let progress = &mut |done, total| bar.moved(done, total);
-    let written = client.put_ready(key, value, condition, progress).await;
+    let room = RoomWait::new(settings.room_timeout());
+    let mut has_waited = false;
+    let written = loop {
+        let error = match client.put_ready(key, value.ready, condition, progress).await {
+            Err(error) if is_room_in_use(&error) => error,
+            written => break written,
+        };
+        let Some(path) = value.path else {
+            let next = "this input cannot be read a second time: run the command again when the running uploads \
+                        have ended, or upload from a file, which waits for them";
+            break Err(Error { next: next.into(), ..error });
+        };
+
+        if !std::mem::replace(&mut has_waited, true) {
+            bar.print_above(|| console.message("rusty-kv: running uploads hold the space; waiting for them"));
+        }
+        let reopen = async {
+            room.next_turn(error).await?;
+            NewValue::open(Source::File(path), value.keeps_mtime).await
+        };
+        value = match reopen.await {
+            Ok(value) => value,
+            Err(error) => break Err(error),
+        };
+    };
     drop(bar);
 
     if !matches!(written, Ok(Written::Done(_)) | Err(Error { kind: Kind::Unknown, .. })) {

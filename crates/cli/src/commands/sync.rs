@@ -94,6 +94,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             history,
             has_hinted: AtomicBool::new(false),
             changes: Default::default(),
+            room_timeout: settings.room_timeout(),
             console,
         };
         // Ctrl+C is the normal way to end a watch, so it counts as success.
@@ -126,6 +127,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         inventory: None,
         roots: Some(&roots),
         claims: None,
+        room_timeout: settings.room_timeout(),
         console,
         bar: &bar,
     };

@@ -9,7 +9,7 @@ use crate::{
     bucket_hint,
     commands::{
         capture,
-        set::{stdin, store},
+        set::{NewValue, stdin, store},
     },
     connect::connect,
     dropouts,
@@ -37,7 +37,7 @@ use crate::{
     },
     undo::{ChangedKeys, must_ask},
 };
-use client::{Client, Error, Kind, Ready, Source};
+use client::{Client, Error, Kind, Source};
 
 #[derive(clap::Args)]
 #[command(
@@ -121,17 +121,14 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
 
     let client = before_bar(console, connect(settings)).await?;
     dropouts::wait_out(&client, settings, console);
-    let value = match source {
-        Source::File(path) if file.0 != b"-" => Ready::with_mtime(&path).await?,
-        source => Ready::of(source).await?,
-    };
+    let value = NewValue::open(source, file.0 != b"-").await?;
 
     // With a name, the target may be a folder to store the file in. That does not apply to --if-revision,
     // which refers to the exact key, nor to a pipe or device, whose name is not worth keeping.
     let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
     let name = if is_named_file { path.file_name().map(|name| name.as_bytes()) } else { None };
     let target = before_bar(console, TargetKey::find(&client, &key.0, name)).await?;
-    let exit = store(&target, value, args.condition.condition(), &client, console).await?;
+    let exit = store(&target, value, args.condition.condition(), &client, settings, console).await?;
 
     if exit == Exit::Done && target.key.ends_with(b"/") {
         let hint = no_folder_hint(&paths[0], path);
@@ -230,6 +227,7 @@ async fn upload_many(
         evicts_newer: args.evict_newer,
         is_watching: false,
         claims: None,
+        room_timeout: settings.room_timeout(),
         is_dry_run: args.dry_run,
         unstored: None,
         inventory: None,

@@ -5,6 +5,7 @@
 //!   same command resumes after an interruption.
 //! - One bad file does not keep the others from being stored. If an error affects all of them, no further one
 //!   is started, and the files in flight are finished.
+//! - A file whose space other uploads hold is sent again, and the other files go on meanwhile (`room_wait`).
 //! - A bucket that deletes its oldest files gets them in the order of their age, and by default none that
 //!   would evict newer ones (`by_age`).
 //! - Except in a watch, the upload fails if a source folder goes away. A single file that vanishes is only
@@ -45,7 +46,10 @@ use crate::{
 };
 use client::{Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Written, view::ClusterView};
 use proto::v1::Reason;
-use transfer::pacer::Pacer;
+use transfer::{
+    pacer::Pacer,
+    room_wait::{RoomWait, is_room_in_use},
+};
 
 /// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
 const FILES_MAX: usize = 128;
@@ -90,6 +94,8 @@ pub struct FileSender<'a> {
     pub roots: Option<&'a UploadRoots>,
     /// Where to claim each file before it is sent, if a watch may be sending it too.
     pub claims: Option<&'a Arc<PendingChanges>>,
+    /// How long to wait for space that other uploads hold, once no file advances.
+    pub room_timeout: Duration,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -109,6 +115,7 @@ struct UploadLimits {
     large_ready: Semaphore,
     /// Permits to read a file in order to compare it.
     comparisons: Semaphore,
+    room: RoomWait,
     /// Hashes of values of which the cluster has no intact copy.
     lost: OnceCell<HashSet<Vec<u8>>>,
     /// The first error that affects all files. Those that still wait for a permit fail with it too.
@@ -171,6 +178,7 @@ impl FileSender<'_> {
                 large: Pacer::new(LARGE_MAX),
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
                 comparisons: Semaphore::new(COMPARED_MAX),
+                room: RoomWait::new(self.room_timeout),
                 lost: OnceCell::new(),
                 fatal: OnceLock::new(),
             }),
@@ -467,8 +475,14 @@ impl SendTask {
         let mut read_tries = 1;
         let mut busy_tries = 1;
         let mut full_tries = 1;
+        let mut room_turn = None;
         loop {
-            let error = match self.put(condition, effect, share).await {
+            // A file that waits for room has a turn of its own, and leaves the permits to the others.
+            let is_paced = room_turn.is_none();
+            let result = self.put(condition, effect, is_paced, share).await;
+            drop(room_turn.take());
+
+            let error = match result {
                 Ok(Written::Done(_)) => return Ok(outcome),
                 Ok(Written::ConditionFalse(None)) => return Ok(SendOutcome::Kept),
                 // Another run may have stored the same file since the key was listed.
@@ -504,20 +518,26 @@ impl SendTask {
             {
                 full_tries += 1;
             } else {
-                return Err(error);
+                // The refused write is not in flight while it waits. Any other error ends the file here.
+                if is_room_in_use(&error) {
+                    self.in_flight.end(&self.key);
+                }
+                room_turn = Some(self.limits.room.next_turn(error).await?);
             }
         }
     }
 
-    /// Makes one attempt to read and store the file.
+    /// Makes one attempt to read and store the file. If it `is_paced`, it first waits for its permits.
     async fn put(
         &self,
         condition: Option<Condition>,
         effect: WriteEffect,
+        is_paced: bool,
         share: &mut FileShare,
     ) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
-        let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
+        let _ready_permit =
+            if is_large && is_paced { Some(acquire(&self.limits.large_ready).await) } else { None };
         self.limits.check_no_fatal_error()?;
         let mut value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
 
@@ -537,7 +557,8 @@ impl SendTask {
             self.in_flight.begin(&self.key, effect).await;
             self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
         };
-        pacer.run(self.file.size, upload).await
+        let upload = self.limits.room.track(upload);
+        if is_paced { pacer.run(self.file.size, upload).await } else { upload.await }
     }
 
     /// Returns whether this is a large file that has changed in a watch. The watch sends it again anyway, and

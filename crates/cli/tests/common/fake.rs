@@ -105,6 +105,8 @@ pub struct State {
     /// The keys whose large values wait just before they are stored, as on a slow link. Each such upload
     /// notifies the test.
     pub held_uploads: tokio::sync::watch::Sender<Vec<Vec<u8>>>,
+    /// The keys whose large values are refused before their bytes, as if other uploads held the space.
+    pub keys_without_room: Mutex<Vec<Vec<u8>>>,
     orders: Mutex<VecDeque<Order>>,
     /// The names of the recorded calls, in the order in which they arrived.
     pub calls: Mutex<Vec<&'static str>>,
@@ -204,6 +206,7 @@ impl Fake {
             ttls_s: Mutex::default(),
             rival_value: Mutex::default(),
             held_uploads: tokio::sync::watch::Sender::new(Vec::new()),
+            keys_without_room: Mutex::default(),
             orders: Mutex::default(),
             calls: Mutex::default(),
             stamps: Mutex::default(),
@@ -649,7 +652,12 @@ impl Kv for Service {
         let mut bytes = Vec::new();
         while let Some(part) = parts.message().await? {
             match part.part.unwrap() {
-                UploadPart::Header(first) => header = Some(first),
+                UploadPart::Header(first) => {
+                    if self.0.keys_without_room.lock().unwrap().contains(&first.key.to_vec()) {
+                        return Err(refusal(Outcome::NotExecuted, Reason::RoomInUse, ""));
+                    }
+                    header = Some(first);
+                }
                 UploadPart::Chunk(chunk) => bytes.extend_from_slice(&chunk),
                 UploadPart::End(end) => {
                     assert_eq!(

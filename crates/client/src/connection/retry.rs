@@ -235,9 +235,15 @@ impl Retry {
         }
 
         // These refusals may be permanent, so they are retried only briefly.
-        let may_last = matches!(fault.reason, Reason::NoRoom | Reason::Busy | Reason::ProtocolVersion);
+        let may_last = matches!(
+            fault.reason,
+            Reason::NoRoom | Reason::RoomInUse | Reason::Busy | Reason::ProtocolVersion
+        );
         if may_last && self.in_doubt.is_none() {
-            let since = *self.refused_since.get_or_insert_with(Instant::now);
+            // A node waits for room before it refuses. A second such wait could outlast the time limit.
+            let has_node_waited = fault.reason == Reason::RoomInUse;
+            let refused_at = if has_node_waited { self.limit.attempt_started_at() } else { Instant::now() };
+            let since = *self.refused_since.get_or_insert(refused_at);
             if since.elapsed() >= REFUSED_TIMEOUT {
                 return Err(explain::refusal(&node.peer, &fault));
             }

@@ -79,6 +79,10 @@ impl TimeLimit {
         self.since
     }
 
+    pub fn attempt_started_at(&self) -> Instant {
+        self.attempt_started_at
+    }
+
     pub fn deadline(&self) -> Instant {
         self.since + self.time
     }

@@ -31,6 +31,7 @@ use tokio::{
     fs::File,
     time::{sleep, timeout},
 };
+use transfer::room_wait::RoomWait;
 
 pub use self::args::Capture;
 use self::{
@@ -146,13 +147,15 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
 
     // Another picture may have the same time, so count up until a key is free.
     let mut number = 1;
+    let room = RoomWait::new(settings.room_timeout());
     let (key, meta) = loop {
         let key = picture.key(&folder, number);
         let with_key =
             |error: Error| Error { message: format!("{}: {}", escape(&key), error.message), ..error };
-        match picture.store(&client, &key).await.map_err(with_key)? {
-            Some(meta) => break (key, meta),
-            None => number += 1,
+        match picture.store(&client, &key).await {
+            Ok(Some(meta)) => break (key, meta),
+            Ok(None) => number += 1,
+            Err(error) => drop(room.next_turn(error).await.map_err(with_key)?),
         }
     };
 

@@ -30,12 +30,15 @@ use crate::{
     },
 };
 use client::{Client, Error, Kind, Reason};
+use transfer::room_wait::is_room_in_use;
 
 /// The first pause after a failure. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long to wait before retrying a picture with a problem of its own, such as being too large.
 const POSTPONE: Duration = Duration::from_secs(3_600);
+/// How long to wait before retrying a picture whose space other uploads hold. Smaller ones are sent meanwhile.
+const POSTPONE_FOR_ROOM: Duration = Duration::from_secs(30);
 /// How often an idle uploader looks for pictures that are due again, or whose disk is back.
 const IDLE_POLL: Duration = Duration::from_secs(1);
 /// How long a client is reused. A login is renewed, and learns of a new CA, only when it connects.
@@ -169,6 +172,15 @@ impl<'a> Uploader<'a> {
                     let message = format!("the picture of {}: {}", timestamp(captured_at.ms), error.message);
                     let next = "while it is in the spool, it is tried again every hour".into();
                     self.console.fail(&Error { message, next, ..error });
+                }
+                Ok(())
+            }
+            Err(error) if is_room_in_use(&error) => {
+                self.spool.postpone(id, Instant::now() + POSTPONE_FOR_ROOM);
+                if self.postponed.should_report(error.reason.as_str_name(), Instant::now()) {
+                    let time = timestamp(captured_at.ms);
+                    self.console
+                        .warn(&format!("the picture of {time} waits in the spool: {}", error.message));
                 }
                 Ok(())
             }

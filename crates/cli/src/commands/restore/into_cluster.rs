@@ -1,5 +1,7 @@
 //! The steps of a restore into a cluster, in their order.
 
+use std::time::Duration;
+
 use backup::{fence, restore::Restorer, table::RestoreTarget};
 use client::{Client, Error};
 
@@ -11,7 +13,11 @@ use crate::terminal::backup_progress::on_terminal;
 
 impl RestoreRun<'_> {
     /// Restores into the cluster, after asking the user if that is needed. A dry run only lists the changes.
-    pub(super) async fn write_to_cluster(&mut self, client: &Client) -> Result<RestoreEnd, Error> {
+    pub(super) async fn write_to_cluster(
+        &mut self,
+        client: &Client,
+        room_timeout: Duration,
+    ) -> Result<RestoreEnd, Error> {
         let mut restorer = Restorer {
             client,
             repository: self.plan.repository.clone(),
@@ -20,6 +26,7 @@ impl RestoreRun<'_> {
             overwrite: self.args.overwrite,
             evicts_newer: self.args.evict_newer,
             dry_run: self.args.dry_run,
+            room_timeout,
             progress: on_terminal(self.console, &self.bar),
         };
 

@@ -90,7 +90,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
 
     let client = connect(settings).await?.for_transfer();
     dropouts::wait_out(&client, settings, console);
-    let result = unless_interrupted(run.write_to_cluster(&client)).await?;
+    let result = unless_interrupted(run.write_to_cluster(&client, settings.room_timeout())).await?;
     run.bar.clear();
 
     if !matches!(result, Some(Ok(_))) {

@@ -59,6 +59,9 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How many entries of a folder are looked at before its turn. One that a camera has just made has few.
 const EARLY_ENTRIES_MAX: usize = 64;
+/// How long a job of changed files waits for space that other uploads hold. Its files then return to the queue, so
+/// that the lane is free for smaller ones.
+const LANE_ROOM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A folder to watch, and the prefix below which its files are stored.
 pub struct FolderWatch<'a> {
@@ -73,6 +76,8 @@ pub struct FolderWatch<'a> {
     pub has_hinted: AtomicBool,
     /// The changes of the folder that is being watched; `None` before the watch has begun.
     pub changes: Mutex<Option<Arc<PendingChanges>>>,
+    /// How long the scan of a folder waits for space that other uploads hold. It is then repeated, as after an outage.
+    pub room_timeout: Duration,
     pub console: &'a Console,
 }
 
@@ -370,7 +375,9 @@ impl FolderWatch<'_> {
     ) -> Result<(), Error> {
         let mut files: Vec<_> = inspections.into_iter().filter_map(|inspection| inspection.file).collect();
         files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        self.sender(&FilesBar::hidden()).send(files.into_iter().map(WalkEntry::File), report).await
+        let bar = FilesBar::hidden();
+        let sender = FileSender { room_timeout: LANE_ROOM_TIMEOUT, ..self.sender(&bar) };
+        sender.send(files.into_iter().map(WalkEntry::File), report).await
     }
 
     async fn send_folders(
@@ -471,6 +478,7 @@ impl FolderWatch<'_> {
             is_only_new: false,
             evicts_newer: false,
             is_watching: true,
+            room_timeout: self.room_timeout,
             inventory: None,
             roots: None,
             claims: None,
