@@ -86,7 +86,7 @@ impl From<Error> for FtpError {
             Error::BucketNotEmpty => 550,
             Error::BucketFull | Error::TooLarge(_) => 552,
             Error::BucketName(_) => 553,
-            Error::Node(error) if error.reason() == Reason::NoRoom => 452,
+            Error::Node(error) if matches!(error.reason(), Reason::NoRoom | Reason::RoomInUse) => 452,
             _ => 451,
         };
         FtpError::new(code, error.to_string())

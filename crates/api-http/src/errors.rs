@@ -44,6 +44,7 @@ pub fn to_s3(error: Error) -> S3Error {
 fn node_error(error: &node::Error) -> S3Error {
     match (error.outcome(), error.reason()) {
         (wire::Outcome::Unknown, _) => outcome_unknown(),
+        (_, Reason::RoomInUse) => s3_error!(SlowDown, "{}", error.message()),
         _ if error.is_space_reserved() => no_space(error.message().to_owned()),
         (_, Reason::NoRoom) => no_space(
             "this board's disk, the cluster's disks or the bucket have no space for this; see `rusty-kv status` and the bucket's --max",
@@ -100,6 +101,7 @@ mod tests {
         assert_eq!(status(not_executed(Reason::NoLeader, "")), 503);
         assert_eq!(status(not_executed(Reason::Overloaded, "")), 503);
         assert_eq!(status(not_executed(Reason::NoRoom, "")), 507);
+        assert_eq!(status(node::error::room_in_use()), 503);
         assert_eq!(status(unknown(Reason::TimedOut, "")), 500);
     }
 

@@ -11,9 +11,9 @@ use tonic::Code;
 const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
      cameras can go on; delete files of other buckets, use larger disks, or lower `--max` of such a bucket if \
      `rusty-kv bucket list` shows that it is large";
-/// The message of [`space_announced`].
-const SPACE_ANNOUNCED: &str = "this file does not fit on the disks beside the uploads that are running; nothing was \
-     deleted for it, and there may be room when they have ended";
+/// The message of [`over_budget`].
+const OVER_BUDGET: &str = "the disks are full, and an upload that does not announce its size may displace only a tenth \
+     of the pictures; send the file with `rusty-kv upload KEY FILE`, which announces it";
 
 /// The failure of a request. The free functions of this module construct it.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -96,10 +96,10 @@ impl Error {
         &self.detail.message
     }
 
-    /// Whether this is [`space_reserved`] or [`space_announced`], which are no fault of a board, and name none.
-    /// It may come from a peer.
+    /// Whether this is [`space_reserved`], [`over_budget`] or [`room_in_use`], which are no fault of a board, and
+    /// name none. It may come from a peer.
     pub fn is_space_reserved(&self) -> bool {
-        [SPACE_RESERVED, SPACE_ANNOUNCED].contains(&self.message())
+        self.reason() == Reason::RoomInUse || [SPACE_RESERVED, OVER_BUDGET].contains(&self.message())
     }
 
     /// The error as it is sent to gRPC clients and peers.
@@ -235,9 +235,15 @@ pub fn space_reserved() -> Error {
     not_executed(Reason::NoRoom, SPACE_RESERVED)
 }
 
-/// An upload would take the space that running uploads have announced.
-pub fn space_announced() -> Error {
-    not_executed(Reason::NoRoom, SPACE_ANNOUNCED)
+/// An upload of unknown size would evict more than such uploads may.
+pub fn over_budget() -> Error {
+    not_executed(Reason::NoRoom, OVER_BUDGET)
+}
+
+/// Running uploads hold the space that an upload needs, and it returns when they succeed.
+pub fn room_in_use() -> Error {
+    let message = "the uploads that are running hold the disk space that this file needs; try again when they have ended";
+    not_executed(Reason::RoomInUse, message)
 }
 
 /// Reading the local state failed.

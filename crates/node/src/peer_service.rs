@@ -35,8 +35,8 @@ use crate::{
         traffic::Incoming,
     },
     peers::{listen, suspect_split},
-    requests::{blocking, member, read_state},
-    retention::space_report,
+    requests::{blocking, leads, member, read_state},
+    retention::{answer_claim, space_report},
     security::caller::{Caller, ProvenIdentity},
     snapshots,
 };
@@ -259,16 +259,17 @@ impl raft_server::Raft for RaftService {
 
         let open = || BlobWriter::open(&self.node.blobs, &self.node.fatal);
         let mut writer = None;
-        let began_at = Instant::now();
-        let push = self.node.blobs.downlink.begin_push(began_at);
+        let mut received_bytes = 0;
+        let push = self.node.blobs.downlink.begin_push(Instant::now());
         loop {
             // This is checked for each chunk, because a long transfer could fill the disk.
-            if !self.node.disk.accepts_data().await {
+            if !self.node.disk.accepts_data(received_bytes, &self.node.blobs.files).await {
                 return Err(not_executed(Reason::NoRoom, "this node is short of disk space").into());
             }
 
             match next_part(&mut parts).await? {
                 Some(Part::Chunk(chunk)) if chunk.len() <= CHUNK_BYTES => {
+                    received_bytes += chunk.len() as u64;
                     push.record_chunk(chunk.len(), Instant::now());
                     writer.get_or_insert_with(open).write(chunk).await.map_err(|error| not_stored(&error))?
                 }
@@ -285,7 +286,6 @@ impl raft_server::Raft for RaftService {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
                         }
-                        self.node.disk.allowance.record_arrival(hash, began_at.into(), Instant::now().into());
                         let writer = writer.unwrap_or_else(open);
                         let promise = promise();
                         let stored = writer.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;
@@ -389,6 +389,18 @@ impl raft_server::Raft for RaftService {
             self.node.disk.record_fit(fits);
         }
         Ok(Response::new(space_report(&self.node)))
+    }
+
+    async fn claim_space(
+        &self,
+        request: Request<wire::ClaimSpaceRequest>,
+    ) -> Reply<wire::ClaimSpaceResponse> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
+        leads(&self.node)?;
+        Ok(Response::new(answer_claim(&self.node, &request).await))
     }
 
     async fn fetch_value(

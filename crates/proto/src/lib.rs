@@ -22,5 +22,12 @@ impl v1::StatusResponse {
     }
 }
 
+impl v1::ClaimSpaceResponse {
+    /// The response that grants a claim `granted_bytes` in all.
+    pub fn granted(granted_bytes: u64) -> v1::ClaimSpaceResponse {
+        v1::ClaimSpaceResponse { verdict: v1::ClaimVerdict::Granted.into(), granted_bytes }
+    }
+}
+
 /// The metadata in which a client gives its upload an id; see `uploads.proto`.
 pub const UPLOAD_ID_METADATA: &str = "rusty-kv-upload-id";

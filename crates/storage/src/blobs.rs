@@ -74,6 +74,8 @@ struct BlobDirectory {
     next_upload: AtomicU64,
     /// The number of uploads that have a temporary file.
     running_uploads: AtomicU64,
+    /// The total size of those files.
+    uploading_bytes: AtomicU64,
     written_bytes: AtomicU64,
     /// The total size of the written blobs that replaced a file of the same length.
     duplicate_bytes: AtomicU64,
@@ -126,6 +128,7 @@ impl Blobs {
             dir: dir.into(),
             next_upload: AtomicU64::new(0),
             running_uploads: AtomicU64::new(0),
+            uploading_bytes: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),
             has_unsynced_folder: Mutex::default(),
@@ -166,6 +169,11 @@ impl Blobs {
     /// Bytes written by all writers since the store was opened, including writers that failed.
     pub fn written_bytes(&self) -> u64 {
         self.0.written_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the size of the uploads' temporary files. Pulls are not included.
+    pub fn uploading_bytes(&self) -> u64 {
+        self.0.uploading_bytes.load(Ordering::Relaxed)
     }
 
     /// Like `written_bytes`, but without the blobs that were here already and so take no further space.

@@ -5,7 +5,7 @@
 use node::{
     clock::now,
     objects::{IncomingValue, outgoing_blobs},
-    retention::SizeLimit,
+    retention::Admission,
     web_access::authority::upload_secret,
 };
 use replica::{
@@ -69,9 +69,9 @@ impl Handle {
     /// Begins to receive a part. Fails if its announced `size` cannot fit together with the other parts.
     pub async fn upload_part(&self, upload: &Multipart, number: u16, size: Option<u64>) -> Result<Upload> {
         self.check_multipart(upload)?;
-        let limit = SizeLimit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
+        let admission = Admission::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
         Upload::open(self, &upload.key, size, async {
-            Ok(IncomingValue::for_part(self.node(), self.remote, limit.await?))
+            Ok(IncomingValue::for_part(self.node(), self.remote, admission.await?))
         })
         .await
     }
@@ -91,6 +91,11 @@ impl Handle {
             has_changed(self.commit(Operation::Upload(change), None).await?)?;
         }
         Ok(())
+    }
+
+    /// Keeps the upload from being aborted as idle, until the result is dropped.
+    pub fn mark_multipart_active(&self, upload: &Multipart) -> impl Send + use<> {
+        Admission::mark_active(self.node(), upload.id)
     }
 
     /// Reads these parts of an upload one after the other, to hash them.

@@ -4,7 +4,7 @@
 //! that key. A value that a key has now is *live*. Only an admin may purge entries, or shorten the time for
 //! which a trash keeps them.
 
-use node::{auth::LOCAL_ID_MAX, media, retention::SizeLimit};
+use node::{auth::LOCAL_ID_MAX, media, retention::Admission};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime,
@@ -401,7 +401,7 @@ impl Handle {
             let source = entry.clone();
             let copied_bytes =
                 self.view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Restore(&source))?));
-            SizeLimit::check_second_copy(self.node(), copied_bytes.await?)?;
+            Admission::check_second_copy(self.node(), copied_bytes.await?)?;
 
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
             let metadata = entry.head.metadata.clone().unwrap_or_default();

@@ -10,7 +10,7 @@ use node::{
     Node,
     blobs::BlobProgress,
     objects::{IncomingValue, ReceivedValue},
-    retention::SizeLimit,
+    retention::Admission,
 };
 use replica::{
     Key, Operation,
@@ -53,13 +53,13 @@ impl Handle {
         self.check_leader()?;
 
         let incoming = async {
-            let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
+            let admission = Admission::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
-                WriteRoute::Relayed => IncomingValue::new(self.node(), self.remote, limit),
+                WriteRoute::Relayed => IncomingValue::new(self.node(), self.remote, admission),
                 WriteRoute::Plain(deadline) => {
-                    IncomingValue::for_plain_client(self.node(), self.remote, limit, deadline)?
+                    IncomingValue::for_plain_client(self.node(), self.remote, admission, deadline)?
                 }
-                WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), self.remote, limit)?,
+                WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), self.remote, admission)?,
             })
         };
         Upload::open(self, key, size, incoming).await

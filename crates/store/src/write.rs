@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use node::{Node, clock::now, error::rejected, objects, retention::SizeLimit};
+use node::{Node, clock::now, error::rejected, objects, retention::Admission};
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
@@ -134,7 +134,7 @@ impl Handle {
             .classify_media(Some((from.clone(), source_metadata)), &to, metadata, record.value.clone())
             .await?;
 
-        SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
+        Admission::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
             || self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
@@ -143,7 +143,7 @@ impl Handle {
             let copied_bytes = self
                 .view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Copy(key.as_bytes()))?));
             let is_shared = copied_bytes.await? == 0;
-            SizeLimit::charge_copy(
+            Admission::charge_copy(
                 self.node(),
                 from.as_bytes(),
                 to.as_bytes(),
@@ -187,7 +187,7 @@ impl Handle {
                 Transfer::Move { from: from.as_bytes(), to: to.as_bytes() },
             )?)
         });
-        Ok(SizeLimit::check_second_copy(self.node(), bytes.await?)?)
+        Ok(Admission::check_second_copy(self.node(), bytes.await?)?)
     }
 
     /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. The value
@@ -308,7 +308,7 @@ impl Handle {
 /// Returns the error for a write that apply has refused as `BucketFull`: `TooLarge` if the value can never
 /// fit. Apply does not distinguish the two cases, but clients would retry after `BucketFull`.
 pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
-    match SizeLimit::check_copy(node, key, size).await {
+    match Admission::check_copy(node, key, size).await {
         Err(error) if error.reason() == Reason::ValueSize => Error::TooLarge(error),
         _ => Error::BucketFull,
     }

@@ -54,8 +54,8 @@ impl Services {
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
         require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
 
-        let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
-        let mut incoming = IncomingValue::new(&self.node, from, limit);
+        let admission = retention::Admission::of(&self.node, record.key.as_bytes(), Some(size)).await?;
+        let mut incoming = IncomingValue::new(&self.node, from, admission);
         incoming.report_to(progress);
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };

@@ -98,6 +98,7 @@ impl Completion {
                 Err(Error::NoUpload) => return self.earlier_result().await.map_err(to_s3),
                 upload => upload.map_err(to_s3)?,
             };
+            let _active = self.store.mark_multipart_active(&upload);
             let uploaded = self.store.parts(&upload, 0, PARTS_MAX.into()).await.map_err(to_s3)?;
             let parts = select_parts(&self.listed_parts, &uploaded)?;
             let size: u64 = parts.iter().map(|part| part.size).sum();

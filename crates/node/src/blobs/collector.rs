@@ -134,8 +134,16 @@ impl Collector {
         let inventory = self.node.blobs.inventory.clone();
         let state = self.node.state.get();
         let overdue = inventory.garbage().take_overdue();
-        for hash in overdue.into_iter().filter(|hash| !matches!(state::refers_to(&*state, hash), Ok(true))) {
-            inventory.garbage().add(hash);
+        for hash in overdue.into_iter().map(BlobHash) {
+            if matches!(state::refers_to(&*state, &hash.0), Ok(true)) {
+                continue;
+            }
+            // A held blob belongs to a write that still waits for a slow peer.
+            if self.node.blobs.files.is_held(&hash) {
+                inventory.arrived(hash);
+            } else {
+                inventory.abandon(hash);
+            }
         }
 
         let unsaved_index = inventory.unsaved.load(Ordering::Relaxed);

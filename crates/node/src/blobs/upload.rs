@@ -14,12 +14,7 @@
 //!   missing; otherwise it fetches the blob later by itself.
 //! - If anything fails before the proposal, the key is unchanged.
 
-use std::{
-    collections::BTreeSet,
-    mem,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use proto::v1::Reason;
@@ -63,7 +58,6 @@ pub struct Upload {
     /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
     size: u64,
-    opened_at: Instant,
 }
 
 /// Why an upload failed; the key is unchanged.
@@ -106,22 +100,12 @@ impl Upload {
 
         let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = computes_hash.then(blake3::Hasher::new);
-        Upload {
-            node,
-            cluster_id,
-            local,
-            streams,
-            queued_peers,
-            progress,
-            hasher,
-            size: 0,
-            opened_at: Instant::now(),
-        }
+        Upload { node, cluster_id, local, streams, queued_peers, progress, hasher, size: 0 }
     }
 
-    /// Whether a peer that is up gets the bytes only after the last one.
-    pub fn has_queued_peers(&self) -> bool {
-        !self.queued_peers.is_empty()
+    /// Tells the transfers which size to expect, so that a large blob yields to pictures from its first byte.
+    pub fn expect_size(&self, size: u64) {
+        self.streams.iter().for_each(|push| push.expect_size(size));
     }
 
     pub fn size(&self) -> u64 {
@@ -138,7 +122,7 @@ impl Upload {
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), UploadError> {
         // Checked at each chunk, because a long upload could fill the disk until not even deletes
         // are accepted.
-        if !self.node.disk.accepts_data().await {
+        if !self.node.disk.accepts_data(self.size, &self.node.blobs.files).await {
             return Err(UploadError::NoSpace);
         }
         if quorum_needs_unfit_disk(&self.node) {
@@ -182,7 +166,6 @@ impl Upload {
         // The file must be kept, so it is finished in any case. The acknowledgements will not count.
         let collect = status.collect.unwrap_or(0);
         let request = AckRequest { term, collect, hash, size: self.size };
-        node.disk.allowance.record_arrival(hash.0, self.opened_at, Instant::now());
 
         // The other peers can be sent the blob only once it is durable on this disk.
         let mut unasked: BTreeSet<NodeId> = status.membership.members().filter(|id| *id != node.id).collect();

@@ -3,17 +3,17 @@
 //! above the disk's low mark that they must leave free.
 //!
 //! `retention` measures the allowance: on the leader from all disks, elsewhere by asking the leader. The
-//! leader's engine checks every command, so no protocol gets around the limit. A node that receives a large
-//! value checks it earlier, so that refused bytes do not fill the disks.
+//! leader's engine checks every command, so no protocol gets around the limit. A large upload is granted its
+//! space before it takes any (`grants`), so that refused bytes do not fill the disks.
 //!
 //! Invariants:
 //! - without such a bucket nothing is refused, and neither is a write into one, a delete or a move within a bucket;
-//! - accepted bytes count as used until a measurement must have included them.
+//! - accepted bytes count as used until a measurement must have included them;
+//! - granted bytes count as used at once, and the command that stores them is not refused.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Mutex,
-    time::{Duration, Instant},
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
 };
 
 use replica::{
@@ -21,87 +21,97 @@ use replica::{
     state::{TransactionWrite, bucket_of},
 };
 
+use super::grants::Grants;
+use crate::local_blobs::arriving::PICTURE_MAX_BYTES;
+
 /// The size up to which a write is *tiny*: a setting or a sensor value rather than a file. Tiny writes may
 /// overdraw the allowance, so they are refused later than files.
 pub const TINY_MAX_BYTES: u64 = 4 << 10;
 /// Tiny writes must leave only 1/n of the working space free.
 const TINY_LEAVE_DIVISOR: u64 = 4;
-/// How long a write may take to show in a reading of the free space.
-const READING_LAG: Duration = Duration::from_secs(2);
-/// Writes within this time share one item of `AllowanceState::recent`, which bounds its length.
-const SLOT: Duration = Duration::from_millis(100);
-/// How many slow blobs are remembered: those of all permits of three boards. An older one is charged in full.
-const SLOW_BLOBS_MAX: usize = 192;
 
-/// The buckets for which space is reserved, and how much.
+/// The working space, and who may use it.
 #[derive(Debug, Default)]
-pub struct Reservation {
+pub struct WorkingSpace {
     /// The names of the buckets with `delete-oldest`.
     pub buckets: BTreeSet<Vec<u8>>,
     /// The ids of the open multipart uploads for other keys.
     pub other_uploads: BTreeSet<u64>,
-    /// The size of the working space.
-    pub working_bytes: u64,
+    pub bytes: u64,
 }
 
-/// The running account of the allowance: the last measurement, minus the writes that it may lack.
-#[derive(Debug, Default)]
-pub struct Allowance(Mutex<AllowanceState>);
+/// The running account of the allowance: the last measurement, minus the grants and the writes that it may lack.
+#[derive(Debug)]
+pub struct Allowance {
+    account: Mutex<Account>,
+    grants: Arc<Grants>,
+}
 
 #[derive(Debug, Default)]
-struct AllowanceState {
-    reservation: Reservation,
-    /// The remaining allowance; `None` before the first measurement, and while nothing is reserved.
-    left_bytes: Option<i64>,
-    /// The times and sizes of recently accepted writes, oldest first.
-    recent: VecDeque<(Instant, u64)>,
-    /// When the last measurement began.
-    measured_at: Option<Instant>,
-    /// The hashes of the latest blobs that took long to arrive, each with the time of its first byte.
-    slow_blobs: VecDeque<([u8; 32], Instant)>,
+struct Account {
+    working_space: WorkingSpace,
+    /// The measured allowance; `None` before the first measurement, and while no bucket evicts.
+    measured_bytes: Option<i64>,
+    /// The running total of the accepted writes.
+    charged_bytes: u64,
+    /// `charged_bytes` at the previous reading of the disk, and at the current one. A file system such as ZFS shows a
+    /// write late, so the current reading is trusted to include only the former.
+    charged_at_readings: [u64; 2],
+    /// The part of `charged_bytes` that `measured_bytes` includes.
+    charged_at_measurement: u64,
 }
+
+/// The running total of the accepted writes that a reading of the disk includes.
+#[derive(Clone, Copy, Debug)]
+pub struct MeasuredWrites(u64);
 
 impl Allowance {
-    /// Replaces the reservation. One without buckets lifts the limit.
-    pub fn reserve(&self, reservation: Reservation) {
-        let mut account = self.0.lock().unwrap();
-        if reservation.buckets.is_empty() {
-            account.left_bytes = None;
-        }
-        account.reservation = reservation;
+    pub fn new(grants: Arc<Grants>) -> Allowance {
+        Allowance { account: Mutex::default(), grants }
     }
 
-    /// Resets the allowance to the measured `bytes`, minus the recent writes that a measurement begun at
-    /// `started_at` may have missed.
-    pub fn measured(&self, bytes: i64, started_at: Instant) {
-        let mut account = self.0.lock().unwrap();
-        account.recent.retain(|(at, _)| started_at.saturating_duration_since(*at) < READING_LAG);
-        account.measured_at = Some(started_at);
-        let unmeasured = account.recent.iter().map(|(_, bytes)| bytes).sum();
-        let is_reserved = !account.reservation.buckets.is_empty();
-        account.left_bytes = is_reserved.then_some(bytes.saturating_sub_unsigned(unmeasured));
+    /// Replaces the working space. One without buckets lifts the limit.
+    pub fn set_working_space(&self, working_space: WorkingSpace) {
+        let mut account = self.account.lock().unwrap();
+        if working_space.buckets.is_empty() {
+            account.measured_bytes = None;
+        }
+        account.working_space = working_space;
     }
 
-    /// Records that the last byte of a blob has arrived here. If the first arrived long ago, the measurements
-    /// have most of the blob. Charging all of it again would fail the uploads that end together with it.
-    pub fn record_arrival(&self, hash: [u8; 32], began_at: Instant, now: Instant) {
-        if now.saturating_duration_since(began_at) > READING_LAG {
-            let slow_blobs = &mut self.0.lock().unwrap().slow_blobs;
-            slow_blobs.truncate(SLOW_BLOBS_MAX - 1);
-            slow_blobs.push_front((hash, began_at));
-        }
+    /// Records that the disk has been read again.
+    pub fn record_reading(&self) {
+        let mut account = self.account.lock().unwrap();
+        account.charged_at_readings = [account.charged_at_readings[1], account.charged_bytes];
+    }
+
+    /// Returns the writes that the current reading includes. Call it before a measurement begins.
+    pub fn measured_writes(&self) -> MeasuredWrites {
+        MeasuredWrites(self.account.lock().unwrap().charged_at_readings[0])
+    }
+
+    /// Resets the allowance to the measured `bytes`, which include these `writes`.
+    pub fn measured(&self, bytes: i64, writes: MeasuredWrites) {
+        let mut account = self.account.lock().unwrap();
+        account.measured_bytes = (!account.working_space.buckets.is_empty()).then_some(bytes);
+        account.charged_at_measurement = writes.0;
+    }
+
+    /// Returns the size of the accepted writes that the last measurement may lack.
+    pub fn unmeasured_bytes(&self) -> u64 {
+        self.account.lock().unwrap().unmeasured_bytes()
     }
 
     /// Returns the remaining allowance: negative once it is overdrawn, and `None` if other keys are not
     /// limited.
     pub fn left_bytes(&self) -> Option<i64> {
-        self.0.lock().unwrap().left_bytes
+        self.account.lock().unwrap().left_bytes(&self.grants)
     }
 
     /// Returns whether the leader may propose `operation`. If so, its bytes count as used.
-    pub fn admits(&self, operation: &Operation, now: Instant) -> bool {
-        let mut account = self.0.lock().unwrap();
-        if account.left_bytes.is_none() {
+    pub fn admits(&self, operation: &Operation) -> bool {
+        let mut account = self.account.lock().unwrap();
+        if account.measured_bytes.is_none() {
             return true;
         }
 
@@ -109,8 +119,10 @@ impl Allowance {
             |key: &[u8], size: u64| if account.is_other_key(key) { key.len() as u64 + size } else { 0 };
         let bytes = match operation.spec().new_data {
             NewData::None | NewData::Rewrite => 0,
-            NewData::Value { key, value: Value::Blob { hash, size } } => {
-                added_bytes(key, account.unmeasured_bytes(&hash, size, now))
+            NewData::Value { value: Value::Blob { size, .. }, .. }
+                if size > PICTURE_MAX_BYTES && self.grants.covers(size) =>
+            {
+                0
             }
             NewData::Value { key, value } => added_bytes(key, value.size()),
             // The node that reads the source of a copy accounts for its value.
@@ -122,80 +134,68 @@ impl Allowance {
                 });
                 sizes.sum()
             }
-            NewData::Part { upload, hash, size } => {
-                let size = account.unmeasured_bytes(&hash, size, now);
+            NewData::Part { size, .. } if self.grants.covers(size) => 0,
+            NewData::Part { upload, size, .. } => {
                 // An upload that has just begun may be a camera's or not, so it is counted and not refused.
-                if !account.reservation.other_uploads.contains(&upload) {
-                    account.charge(size, now);
+                if !account.working_space.other_uploads.contains(&upload) {
+                    account.charge(size);
                     return true;
                 }
                 size
             }
         };
 
-        account.try_charge(bytes, now)
+        account.try_charge(bytes, &self.grants)
     }
 
     /// Like [`Allowance::admits`], for the value of a copy. Sharing the bytes of its source costs
     /// space only if the source's bucket could have freed them.
-    pub fn admits_copy(&self, from: &[u8], to: &[u8], size: u64, is_shared: bool, now: Instant) -> bool {
-        let mut account = self.0.lock().unwrap();
-        !account.is_other_key(to) || is_shared && account.is_other_key(from) || account.try_charge(size, now)
+    pub fn admits_copy(&self, from: &[u8], to: &[u8], size: u64, is_shared: bool) -> bool {
+        let mut account = self.account.lock().unwrap();
+        !account.is_other_key(to)
+            || is_shared && account.is_other_key(from)
+            || account.try_charge(size, &self.grants)
     }
 }
 
-impl AllowanceState {
+impl Account {
     /// Returns whether `key` is outside the buckets with `delete-oldest`.
     fn is_other_key(&self, key: &[u8]) -> bool {
-        bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
+        bucket_of(key).is_none_or(|name| !self.working_space.buckets.contains(name))
     }
 
-    /// Estimates how much of a blob the last measurement lacks, as if the blob had arrived at an even rate. It
-    /// never makes a file count as tiny.
-    fn unmeasured_bytes(&self, hash: &[u8; 32], size: u64, now: Instant) -> u64 {
-        let began_at = self.slow_blobs.iter().find(|(slow, _)| slow == hash).map(|(_, began_at)| *began_at);
-        let Some((began_at, measured_at)) = began_at.zip(self.measured_at) else { return size };
+    fn unmeasured_bytes(&self) -> u64 {
+        self.charged_bytes - self.charged_at_measurement
+    }
 
-        let unmeasured_time = now.saturating_duration_since(measured_at) + READING_LAG;
-        let share = unmeasured_time.div_duration_f64(now.saturating_duration_since(began_at));
-        ((size as f64 * share) as u64).max(TINY_MAX_BYTES + 1).min(size)
+    fn left_bytes(&self, grants: &Grants) -> Option<i64> {
+        let left_bytes = self.measured_bytes?.saturating_sub_unsigned(self.unmeasured_bytes());
+        Some(left_bytes.saturating_sub_unsigned(grants.granted_to_others_bytes()))
     }
 
     /// Charges a write of `bytes` unless the allowance is overdrawn, and returns whether the write is
     /// allowed.
     ///
-    /// The write need not fit into what is left: a large value is on the disks already, and the last
-    /// measurement may include it.
-    fn try_charge(&mut self, bytes: u64, now: Instant) -> bool {
-        let Some(left) = self.left_bytes else { return true };
+    /// The write need not fit into what is left: a large value is on the disks already.
+    fn try_charge(&mut self, bytes: u64, grants: &Grants) -> bool {
         if bytes == 0 {
             return true;
         }
+        let Some(left) = self.left_bytes(grants) else { return true };
 
-        let working = self.reservation.working_bytes;
+        let working = self.working_space.bytes;
         let overdraft = if bytes <= TINY_MAX_BYTES { working - working / TINY_LEAVE_DIVISOR } else { 0 };
         let is_allowed = left.saturating_add_unsigned(overdraft) >= 0;
         if is_allowed {
-            self.charge(bytes, now);
+            self.charge(bytes);
         }
         is_allowed
     }
 
-    /// Subtracts `bytes` from the allowance, and records them for the next measurement.
-    fn charge(&mut self, bytes: u64, now: Instant) {
-        // A larger value took so long to arrive that the measurements have most of it.
-        let bytes = bytes.min(self.reservation.working_bytes);
-        self.left_bytes = self.left_bytes.map(|left| left.saturating_sub_unsigned(bytes));
-
-        while self
-            .recent
-            .pop_front_if(|(at, _)| now.saturating_duration_since(*at) > 2 * READING_LAG)
-            .is_some()
-        {}
-        match self.recent.back_mut() {
-            Some((at, sum)) if now.saturating_duration_since(*at) < SLOT => *sum += bytes,
-            _ => self.recent.push_back((now, bytes)),
-        }
+    /// Counts `bytes` as used until a measurement includes them.
+    fn charge(&mut self, bytes: u64) {
+        // The blob of a larger value is on the disks already, so the next measurement has it.
+        self.charged_bytes += bytes.min(self.working_space.bytes);
     }
 }
 
@@ -212,11 +212,11 @@ mod tests {
 
     /// Returns an allowance with `bytes` left that protects the bucket `cams`. Upload 7 is for another key.
     fn with_left(bytes: i64) -> Allowance {
-        let allowance = Allowance::default();
+        let allowance = Allowance::new(Arc::default());
         let buckets = [b"cams".to_vec()].into();
         let other_uploads = [7].into();
-        allowance.reserve(Reservation { buckets, other_uploads, working_bytes: WORKING_BYTES });
-        allowance.measured(bytes, Instant::now());
+        allowance.set_working_space(WorkingSpace { buckets, other_uploads, bytes: WORKING_BYTES });
+        allowance.measured(bytes, allowance.measured_writes());
         allowance
     }
 
@@ -263,11 +263,7 @@ mod tests {
             (i64::MIN, "cams/1", FILE_BYTES, true),
         ] {
             for (kind, write) in writes(name, bytes).iter().enumerate() {
-                assert_eq!(
-                    with_left(left).admits(write, Instant::now()),
-                    is_admitted,
-                    "{left} {name} {kind}"
-                );
+                assert_eq!(with_left(left).admits(write), is_admitted, "{left} {name} {kind}");
             }
         }
     }
@@ -275,15 +271,14 @@ mod tests {
     #[test]
     fn nothing_is_refused_without_a_bucket_that_deletes() {
         let allowance = with_left(-1);
-        allowance.reserve(Reservation::default());
-        allowance.measured(-1, Instant::now());
-        assert!(writes("album/1", FILE_BYTES).iter().all(|write| allowance.admits(write, Instant::now())));
+        allowance.set_working_space(WorkingSpace::default());
+        allowance.measured(-1, allowance.measured_writes());
+        assert!(writes("album/1", FILE_BYTES).iter().all(|write| allowance.admits(write)));
     }
 
     #[test]
     fn parts_and_copies_count_if_they_take_space_from_cameras() {
         let allowance = with_left(-1);
-        let now = Instant::now();
         let at = WallTime::default();
         let part = |upload| UploadChange::Part {
             upload,
@@ -293,13 +288,10 @@ mod tests {
             md5: [0; 16],
             at,
         };
-        assert_eq!(
-            [7, 8].map(|upload| allowance.admits(&Operation::Upload(part(upload)), now)),
-            [false, true]
-        );
+        assert_eq!([7, 8].map(|upload| allowance.admits(&Operation::Upload(part(upload)))), [false, true]);
 
         let copy = |from: &str, to: &str, is_shared| {
-            allowance.admits_copy(from.as_bytes(), to.as_bytes(), FILE_BYTES, is_shared, now)
+            allowance.admits_copy(from.as_bytes(), to.as_bytes(), FILE_BYTES, is_shared)
         };
         assert!(!copy("cams/1", "album/1", true) && !copy("album/1", "album/2", false));
         assert!(copy("album/1", "films/1", true) && copy("album/1", "cams/1", false));
@@ -308,33 +300,12 @@ mod tests {
     #[test]
     fn writes_count_until_a_measurement_has_them() {
         let allowance = with_left(10_000);
-        let now = Instant::now();
         let write = writes("album/1", 6_000).remove(0);
-        assert_eq!([(); 3].map(|()| allowance.admits(&write, now)), [true, true, false]);
-        allowance.measured(10_000, now + READING_LAG / 2);
-        assert_eq!(allowance.left_bytes(), Some(-2_000));
-        allowance.measured(10_000, now + READING_LAG);
-        assert_eq!(allowance.left_bytes(), Some(10_000));
-    }
-
-    #[test]
-    fn a_slow_blob_is_charged_only_with_what_the_measurement_lacks() {
-        let allowance = with_left(0);
-        let began_at = Instant::now();
-        let now = began_at + 10 * READING_LAG;
-        let size = 100_000;
-        let part = |hash| {
-            let at = WallTime::default();
-            Operation::Upload(UploadChange::Part { upload: 7, number: 1, hash, size, md5: [0; 16], at })
-        };
-        allowance.measured(200_000, now);
-        for number in 0..=SLOW_BLOBS_MAX {
-            allowance.record_arrival([number as u8; 32], began_at, now);
+        assert_eq!([(); 3].map(|()| allowance.admits(&write)), [true, true, false]);
+        for left_bytes in [-2_000, 10_000] {
+            allowance.record_reading();
+            allowance.measured(10_000, allowance.measured_writes());
+            assert_eq!(allowance.left_bytes(), Some(left_bytes));
         }
-
-        assert!(allowance.admits(&part([1; 32]), now));
-        assert_eq!(allowance.left_bytes(), Some(190_000));
-        assert!(allowance.admits(&part([0; 32]), now));
-        assert_eq!(allowance.left_bytes(), Some(90_000), "the oldest blob is forgotten");
     }
 }

@@ -5,10 +5,12 @@
 //! The *spare bytes* are the free bytes minus the low mark, and may be negative.
 
 pub mod allowance;
-pub mod announced;
 mod compaction;
 mod forecast;
+pub mod grants;
 mod headroom;
+pub mod planted;
+pub mod room;
 pub mod transfers;
 mod usage;
 
@@ -22,22 +24,31 @@ use std::{
 
 use proto::v1::{self as wire, DiskUsage, SpaceFindings};
 use raft::{Index, NodeId};
-use storage::{FrozenSize, SpaceReport, SpaceState};
+use storage::{Blobs, FrozenSize, SpaceReport, SpaceState};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, timeout},
 };
 
 use self::{
-    allowance::Allowance, announced::Announcements, forecast::Forecast, headroom::Headroom,
+    allowance::Allowance,
+    forecast::Forecast,
+    grants::{Claimant, Grants},
+    headroom::Headroom,
     transfers::Transfers,
 };
+
+use crate::local_blobs::arriving::PICTURE_MAX_BYTES;
 
 pub use compaction::compact_tables;
 pub use usage::measure_usage;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Garbage is worth a collection from 1/n of the low mark on.
+const GARBAGE_DIVISOR: u64 = 16;
+/// While space is being reclaimed, large uploads take at most 1/n of the spare bytes between two readings.
+const PACE_DIVISOR: u64 = 2;
 /// How long a request for the capacity holds. The leader repeats it with each check.
 const CAPACITY_REQUEST_LIFETIME: Duration = Duration::from_secs(15);
 
@@ -84,9 +95,59 @@ pub struct StalledVoter {
     pub other_bytes: Option<u64>,
 }
 
+/// One measurement of the free space, with what was known about the disk when it was taken.
+#[derive(Clone, Copy, Debug)]
+pub struct Reading {
+    pub space: SpaceReport,
+    /// The log index up to which `space` includes what deletions have freed.
+    pub reclaimed_index: Index,
+    /// The size of the garbage that the next collection and compaction will free.
+    pub uncollected_bytes: u64,
+    /// The size of the reserve file if it is released, and otherwise 0.
+    pub released_reserve_bytes: u64,
+    /// The size of the state's frozen copies.
+    pub frozen: FrozenSize,
+    /// The size of the cache of thumbnails.
+    pub cache_bytes: u64,
+    /// The running total of the bytes that uploads have put on this disk, without those of failed ones.
+    pub received_bytes: u64,
+    /// The running total of all bytes that were written to blob files.
+    pub written_bytes: u64,
+}
+
+impl Reading {
+    /// Returns a reading of a disk about which nothing else is known.
+    pub fn of(space: SpaceReport) -> Reading {
+        Reading {
+            space,
+            reclaimed_index: 0,
+            uncollected_bytes: 0,
+            released_reserve_bytes: 0,
+            frozen: FrozenSize::default(),
+            cache_bytes: 0,
+            received_bytes: 0,
+            written_bytes: 0,
+        }
+    }
+
+    /// Returns what to add to the spare bytes to get them as if no upload were running. `stored_bytes` is the running
+    /// total of the uploads that have been stored by now.
+    pub fn arriving_bytes(&self, stored_bytes: u64) -> i64 {
+        if planted::is_planted(planted::Bug::RunningCountsTwice) {
+            return 0;
+        }
+        self.received_bytes.cast_signed() - stored_bytes.cast_signed()
+    }
+
+    /// Returns whether there is enough garbage for a collection to be worth its flushes.
+    pub fn has_much_garbage(&self) -> bool {
+        self.uncollected_bytes > 0 && self.uncollected_bytes >= self.space.low_mark_bytes / GARBAGE_DIVISOR
+    }
+}
+
 /// The latest measurements of this node's disk, shared between the tasks that take and use them.
 pub struct Disk {
-    /// The current reading.
+    /// The free space in the current reading, for those who wait for the next one.
     pub space: watch::Sender<SpaceReport>,
     /// Set if a snapshot did not fit. It is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
@@ -101,20 +162,16 @@ pub struct Disk {
     pub overshoot_bytes: AtomicU64,
     /// By how much the sizes of those buckets and of the trashes exceed what deleting them would free.
     pub shared_bytes: AtomicI64,
-    /// The size of the reserve if it was not held at the time of the current reading, and otherwise 0.
-    pub released_reserve_bytes: AtomicU64,
     pub headroom: Headroom,
     pub allowance: Arc<Allowance>,
-    pub announcements: Announcements,
+    pub grants: Arc<Grants>,
     pub transfers: Transfers,
     pub findings: Mutex<Findings>,
     capacity_requested_at: Mutex<Option<Instant>>,
-    frozen: Mutex<FrozenSize>,
+    reading: Mutex<Reading>,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
     compacted: AtomicU64,
-    reclaimed: AtomicU64,
-    uncollected_bytes: AtomicU64,
     forecast: Mutex<Forecast>,
     /// The last measurement of what fills the disk, with the spare bytes at that time.
     usage: Mutex<Option<(DiskUsage, i64)>>,
@@ -122,6 +179,7 @@ pub struct Disk {
 
 impl Disk {
     pub fn new(space: SpaceReport) -> Disk {
+        let grants = Arc::new(Grants::default());
         Disk {
             space: watch::Sender::new(space),
             is_short_for_snapshot: AtomicBool::new(false),
@@ -131,19 +189,16 @@ impl Disk {
             protected_bytes: AtomicU64::new(0),
             overshoot_bytes: AtomicU64::new(0),
             shared_bytes: AtomicI64::new(0),
-            released_reserve_bytes: AtomicU64::new(0),
             headroom: Headroom::default(),
-            allowance: Arc::default(),
-            announcements: Announcements::default(),
+            allowance: Arc::new(Allowance::new(grants.clone())),
+            grants,
             capacity_requested_at: Mutex::default(),
             transfers: Transfers::default(),
             findings: Mutex::default(),
-            frozen: Mutex::default(),
+            reading: Mutex::new(Reading::of(space)),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
             compacted: AtomicU64::new(0),
-            reclaimed: AtomicU64::new(0),
-            uncollected_bytes: AtomicU64::new(0),
             forecast: Mutex::default(),
             usage: Mutex::default(),
         }
@@ -154,36 +209,53 @@ impl Disk {
         self.space.borrow().state != SpaceState::Enough
     }
 
-    /// Returns whether there is space for new data. Waits up to `SPACE_TIMEOUT` if space is being reclaimed.
-    pub async fn accepts_data(&self) -> bool {
-        let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
-        if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
-            return has_space(&self.space.borrow());
-        }
+    /// Returns whether there is space for the next chunk of a blob that has `blob_bytes` so far. Waits up to
+    /// `SPACE_TIMEOUT` if space is being reclaimed.
+    pub async fn accepts_data(&self, blob_bytes: u64, files: &Blobs) -> bool {
         let mut readings = self.space.subscribe();
-        timeout(SPACE_TIMEOUT, readings.wait_for(has_space)).await.is_ok()
+        let reading = self.reading();
+        let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
+        if !self.is_reclaiming.load(Ordering::Relaxed) && !reading.has_much_garbage() {
+            return has_space(&reading.space);
+        }
+
+        // A fast video must not outrun eviction, and fill the disk for the pictures too.
+        let unmeasured_bytes = files.written_bytes().saturating_sub(reading.written_bytes);
+        let pace_bytes = u64::try_from(reading.space.spare_bytes()).unwrap_or(0) / PACE_DIVISOR;
+        let is_too_fast = blob_bytes > PICTURE_MAX_BYTES && unmeasured_bytes > pace_bytes;
+        if has_space(&reading.space) && !is_too_fast {
+            return true;
+        }
+
+        let _ = timeout(SPACE_TIMEOUT, async {
+            let _ = readings.changed().await;
+            let _ = readings.wait_for(has_space).await;
+        })
+        .await;
+        !self.is_full()
     }
 
-    /// Records a new reading. Everything deleted up to the log index `reclaimed` had been freed before it.
-    pub fn record_space(&self, space: SpaceReport, cache_bytes: u64, reclaimed: Index, now: Instant) {
+    /// Publishes a new reading.
+    pub fn record_reading(&self, reading: Reading, now: Instant) {
         // The cache of thumbnails is bounded, and is freed before the disk is full.
-        self.forecast.lock().unwrap().record(space.free_bytes + cache_bytes, now);
-        self.space.send_replace(space);
-        self.reclaimed.store(reclaimed, Ordering::Release);
+        self.forecast.lock().unwrap().record(reading.space.free_bytes + reading.cache_bytes, now);
+        *self.reading.lock().unwrap() = reading;
+        self.allowance.record_reading();
+        self.space.send_replace(reading.space);
     }
 
-    /// Returns the log index up to which the current reading includes the space freed by deletions.
-    pub fn reclaimed(&self) -> Index {
-        self.reclaimed.load(Ordering::Acquire)
+    pub fn reading(&self) -> Reading {
+        *self.reading.lock().unwrap()
     }
 
-    /// Returns the size of the deleted data that was about to be freed at the time of the current reading.
-    pub fn uncollected_bytes(&self) -> u64 {
-        self.uncollected_bytes.load(Ordering::Acquire)
-    }
-
-    pub fn set_uncollected_bytes(&self, bytes: u64) {
-        self.uncollected_bytes.store(bytes, Ordering::Release);
+    /// Decides a board's request for space by this node's ledger.
+    pub fn decide_claim(
+        &self,
+        board: Claimant,
+        request: &wire::ClaimSpaceRequest,
+        now: Instant,
+    ) -> wire::ClaimSpaceResponse {
+        self.grants.decide(board, request, self.allowance.unmeasured_bytes(), now)
     }
 
     /// Returns the log index up to which deleted values have been compacted out of the state's tables.
@@ -242,15 +314,6 @@ impl Disk {
 
     fn is_capacity_requested(&self) -> bool {
         self.capacity_requested_at.lock().unwrap().is_some_and(|at| at.elapsed() < CAPACITY_REQUEST_LIFETIME)
-    }
-
-    /// Returns the size of the state's frozen copies at the time of the current reading.
-    pub fn frozen(&self) -> FrozenSize {
-        *self.frozen.lock().unwrap()
-    }
-
-    pub fn set_frozen(&self, size: FrozenSize) {
-        *self.frozen.lock().unwrap() = size;
     }
 
     pub fn findings_to_wire(&self) -> SpaceFindings {
@@ -317,8 +380,11 @@ mod tests {
             |free_bytes| SpaceReport { free_bytes, used_bytes: 0, low_mark_bytes: 0, floor_bytes: 0, state };
         let disk = Disk::new(space(900));
         let start = Instant::now();
-        disk.record_space(space(900), 0, 0, start);
-        disk.record_space(space(500), 300, 0, start + Duration::from_secs(3_600));
+        disk.record_reading(Reading::of(space(900)), start);
+        disk.record_reading(
+            Reading { cache_bytes: 300, ..Reading::of(space(500)) },
+            start + Duration::from_secs(3_600),
+        );
         assert_eq!(disk.full_in_s(), Some(8 * 3_600));
     }
 }

@@ -14,7 +14,7 @@ pub struct Transfers {
     /// The number of transfers that have finished since the guard last reset this.
     pub completed: AtomicU64,
     /// The bytes that retention is to free on this disk for the next attempt, beyond its usual margin.
-    pub reserve_bytes: AtomicU64,
+    pub wanted_bytes: AtomicU64,
 }
 
 impl Transfers {

@@ -173,7 +173,7 @@ impl EngineLoop {
         // refusal to the replica: `NotLeader` or `NoSpace` tells the client more.
         if let Input::Write { command, .. } = &input
             && self.replica.node().is_leader()
-            && !self.allowance.admits(&command.operation, Instant::now())
+            && !self.allowance.admits(&command.operation)
             && !self.replica.node().is_refusing()
         {
             reply.send(Reply::NotExecuted(replica::Failure::SpaceReserved));

@@ -39,7 +39,7 @@ pub struct Relay {
 pub struct LeaderConnection {
     pub leader: NodeId,
     pub client: RaftClient<Channel>,
-    /// The stream that carries the writes. The first write opens it once all members support it.
+    /// The stream that carries the writes. The first write opens it.
     pub stream: OnceCell<RelayStream>,
 }
 
@@ -74,6 +74,11 @@ impl Relay {
             .unwrap()
             .clone()
             .filter(|connection| connection.leader == leader && !is_broken(connection))
+    }
+
+    /// Forgets a connection that has failed, unless another one has replaced it.
+    pub fn discard(&self, connection: &Arc<LeaderConnection>) {
+        self.leader.lock().unwrap().take_if(|current| Arc::ptr_eq(current, connection));
     }
 
     /// Returns the time since the last attempt to connect to this leader, if that has failed.

@@ -22,7 +22,7 @@ use replica::{
 use storage::{BlobHash, Blobs, ReleasedBlobs, StateStore};
 use tokio::sync::{Notify, watch};
 
-use super::{dirty_shards::DirtyShards, uncollected::UncollectedBytes};
+use super::{arriving::ArrivingBlobs, dirty_shards::DirtyShards, uncollected::UncollectedBytes};
 
 /// The most missing blobs that are listed at a time. With a million blobs in all, two whole folders fit.
 const MISSING_MAX: usize = 8_192;
@@ -34,6 +34,7 @@ pub const GARBAGE_MAX: usize = 65_536;
 pub struct Inventory {
     missing: Mutex<MissingBlobs>,
     garbage: Mutex<GarbageBlobs>,
+    pub arriving: ArrivingBlobs,
     pub uncollected: UncollectedBytes,
     pub dirty_shards: DirtyShards,
     /// The newest applied `collect` entry.
@@ -116,6 +117,7 @@ impl Inventory {
     pub fn applied(&self, applied: &Applied) {
         self.missing().applied(applied);
         self.garbage().applied(applied);
+        self.arriving.record_referenced(applied.blobs.iter().map(|blob| blob.hash));
         self.uncollected.applied(applied);
         self.dirty_shards.add(&applied.touched);
         self.wakes_fetcher.notify_one();
@@ -157,6 +159,13 @@ impl Inventory {
             self.wakes_collector.notify_one();
         }
         garbage.arrived(hash.0);
+    }
+
+    /// Lists a blob as garbage that has arrived and got no key in time.
+    pub fn abandon(&self, hash: BlobHash) {
+        self.garbage().add(hash.0);
+        self.arriving.record_abandoned(&hash.0);
+        self.uncollected.add(hash.0);
     }
 
     /// Has the fetcher check a referenced blob that a reader did not find.

@@ -4,12 +4,14 @@
 //! [`BlobWriter`] writes a blob to this disk, and [`serve()`] reads one from it. Work that involves the peers
 //! or the log is in [`blobs`](crate::blobs).
 
+pub mod arriving;
 pub mod dirty_shards;
 pub mod downlink;
 mod full_reads;
 pub mod inventory;
 pub mod progress;
 pub mod push_links;
+pub mod push_pacing;
 pub mod push_queue;
 mod reader;
 mod refill;
@@ -45,7 +47,7 @@ pub use writer::{BlobWriteError, BlobWriter};
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// Limit on the lost blobs that are listed; there may be more.
 const LOST_MAX: usize = 64;
-/// Limit on the plain gRPC uploads that wait until their login is confirmed. Nobody reads their bytes meanwhile,
+/// Limit on the plain gRPC uploads that wait for a lagging board to confirm their login. Nobody reads their bytes meanwhile,
 /// so many more would use up the window of their connection.
 const WAITING_UPLOADS_MAX: usize = 8;
 

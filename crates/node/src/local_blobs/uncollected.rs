@@ -1,7 +1,7 @@
 //! Counts the bytes that the next collection of blobs will free on this disk, so that no files are evicted to
 //! gain that space.
 //!
-//! Only blobs that were released (lost a reference) since the last collection began are counted. So blobs
+//! Only blobs that were released (lost a reference, or never got one) since the last collection began are counted. So blobs
 //! that cannot be removed do not count as free space for ever.
 
 use std::{
@@ -36,6 +36,14 @@ impl UncollectedBytes {
         }
         let free_slots = BLOBS_MAX - released.len();
         released.extend(applied.released.iter().take(free_slots).map(|hash| (*hash, None)));
+    }
+
+    /// Tracks a blob whose upload got no key.
+    pub fn add(&self, hash: Hash) {
+        let released = &mut self.blobs().released;
+        if released.len() < BLOBS_MAX {
+            released.insert(hash, None);
+        }
     }
 
     /// Returns the bytes that the running and the next collection will free, as far as they are known.

@@ -74,8 +74,14 @@ impl BlobWriter {
     ) -> Result<bool, BlobWriteError> {
         let file = self.take_file().await?;
         let inventory = self.inventory.clone();
+        let blobs = self.blobs.clone();
         let last = self.write_batch(file, move |file| {
-            file.finish_as(&hash)?;
+            // A blob that is here already is replaced, and takes no further space.
+            let is_new = !matches!(blobs.has(&hash), Ok(Some(_)));
+            let (_, size) = file.finish_as(&hash)?;
+            if is_new {
+                inventory.arriving.record_written(hash.0, size);
+            }
             inventory.arrived(hash);
             Ok(promise())
         });

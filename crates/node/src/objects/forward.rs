@@ -17,7 +17,7 @@ use crate::{
         relay::LeaderConnection,
         relay_stream::{RelayStream, no_response},
     },
-    peers::dial_known,
+    peers::leader_connection,
     requests::{WRITE_TIMEOUT, member},
     security::current_login,
 };
@@ -45,10 +45,7 @@ pub async fn forward(
         ..Default::default()
     };
 
-    let connection = match node.relay.connection_to(leader) {
-        Some(connection) => connection,
-        None => Box::pin(connect(node, leader)).await?,
-    };
+    let connection = leader_connection(node, leader).await.map_err(|_| unreachable_leader(leader))?;
     let response = async {
         let open = || Box::pin(open_stream(node, &connection));
         connection.stream.get_or_try_init(open).await?.send(request).await
@@ -57,7 +54,7 @@ pub async fn forward(
 
     // In an open cluster, another node may answer at the leader's address by now.
     if response.as_ref().is_err_and(|error| !comes_from_a_leader(error)) {
-        node.relay.leader.lock().unwrap().take_if(|current| Arc::ptr_eq(current, &connection));
+        node.relay.discard(&connection);
     }
 
     Outcome::decode(&response?)
@@ -73,19 +70,6 @@ fn comes_from_a_leader(error: &Error) -> bool {
         LeaderChanged => error.outcome() == wire::Outcome::NotExecuted,
         _ => false,
     }
-}
-
-/// Dials the leader and caches the connection, unless another write has done so meanwhile.
-async fn connect(node: &Node, leader: NodeId) -> Result<Arc<LeaderConnection>, Error> {
-    let _dialing = node.relay.dialing.lock().await;
-    if let Some(connection) = node.relay.connection_to(leader) {
-        return Ok(connection);
-    }
-
-    let client = dial_known(node, leader).await.map_err(|_| unreachable_leader(leader))?;
-    let connection = Arc::new(LeaderConnection { leader, client, stream: Default::default() });
-    *node.relay.leader.lock().unwrap() = Some(connection.clone());
-    Ok(connection)
 }
 
 async fn open_stream(node: &Node, connection: &LeaderConnection) -> Result<RelayStream, Error> {

@@ -29,19 +29,21 @@ use crate::{
     error::{not_executed, rejected},
     local_blobs::{CHUNK_BYTES, upload_permits::UploadPermit},
     requests::{confirm_login, confirm_login_until, member, refused, try_permit},
-    retention::SizeLimit,
+    retention::Admission,
     security::current_login,
 };
 
 /// How long to wait for an upload permit. The client sends nothing meanwhile.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// A board that takes longer than this to confirm a login counts as lagging.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A value that is being received. Call `write` with its bytes, and then `finish` or `finish_with`.
 pub struct IncomingValue {
     node: Arc<Node>,
     /// The client's address; `None` on the node's own socket.
     from: Option<IpAddr>,
-    limit: SizeLimit,
+    admission: Admission,
     received_bytes: u64,
     /// The MD5 of the bytes so far; `None` for a direct client, which sends a BLAKE3 hash instead.
     md5: Option<Md5>,
@@ -76,6 +78,8 @@ pub struct ReceivedValue {
     pub blob: Option<ConfirmedBlob>,
     /// A direct client's upload permit, which is kept until its write is done.
     _permit: Option<UploadPermit>,
+    /// The claim to the value's space, which is kept as long.
+    _admission: Admission,
 }
 
 impl ReceivedValue {
@@ -136,11 +140,11 @@ impl ConfirmedBlob {
 
 impl IncomingValue {
     /// Begins the upload of a client that cannot repeat it. It waits for a permit once the value is a blob.
-    pub fn new(node: &Arc<Node>, from: Option<IpAddr>, limit: SizeLimit) -> IncomingValue {
+    pub fn new(node: &Arc<Node>, from: Option<IpAddr>, admission: Admission) -> IncomingValue {
         IncomingValue {
             node: node.clone(),
             from,
-            limit,
+            admission,
             received_bytes: 0,
             md5: Some(Md5::new()),
             buffer: BytesMut::new(),
@@ -157,7 +161,7 @@ impl IncomingValue {
     pub fn at_leader(
         node: &Arc<Node>,
         from: Option<IpAddr>,
-        limit: SizeLimit,
+        admission: Admission,
     ) -> Result<IncomingValue, Error> {
         let permit = node.blobs.uploads.try_acquire(from).ok_or_else(too_many_uploads)?;
         if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
@@ -168,7 +172,7 @@ impl IncomingValue {
             md5: None,
             sender: Sender::Direct { began_at: Instant::now(), is_login_confirmed: false },
             permit: Some(permit),
-            ..IncomingValue::new(node, from, limit)
+            ..IncomingValue::new(node, from, admission)
         })
     }
 
@@ -177,13 +181,13 @@ impl IncomingValue {
     pub fn for_plain_client(
         node: &Arc<Node>,
         from: Option<IpAddr>,
-        limit: SizeLimit,
+        admission: Admission,
         deadline: Option<Instant>,
     ) -> Result<IncomingValue, Error> {
         Ok(IncomingValue {
             sender: Sender::Plain { deadline },
             permit: Some(node.blobs.uploads.try_acquire(from).ok_or_else(too_many_uploads)?),
-            ..IncomingValue::new(node, from, limit)
+            ..IncomingValue::new(node, from, admission)
         })
     }
 
@@ -206,8 +210,8 @@ impl IncomingValue {
     }
 
     /// Begins one part of a multipart upload. A part becomes a blob, however small it is.
-    pub fn for_part(node: &Arc<Node>, from: Option<IpAddr>, limit: SizeLimit) -> IncomingValue {
-        IncomingValue { is_always_blob: true, ..IncomingValue::new(node, from, limit) }
+    pub fn for_part(node: &Arc<Node>, from: Option<IpAddr>, admission: Admission) -> IncomingValue {
+        IncomingValue { is_always_blob: true, ..IncomingValue::new(node, from, admission) }
     }
 
     /// Appends bytes of any length to the value. Waits while the disks cannot keep up.
@@ -228,8 +232,7 @@ impl IncomingValue {
 
     async fn append(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
-        self.limit.check(self.received_bytes)?;
-        self.limit.check_allowance(&self.node, self.received_bytes)?;
+        self.admission.admit(&self.node, self.received_bytes).await?;
         if let Some(md5) = &mut self.md5 {
             md5.update(&bytes);
         }
@@ -271,13 +274,14 @@ impl IncomingValue {
             self.confirm_login().await?;
             let member = member(&self.node)?;
             let status = member.engine.status();
-            self.blob_upload = Some(Upload::open(
+            let upload = self.blob_upload.insert(Upload::open(
                 self.node.clone(),
                 member.cluster_id,
                 &status,
                 !self.is_direct(),
                 self.progress.clone(),
             ));
+            upload.expect_size(self.admission.announced_size().unwrap_or(0));
         }
         Ok(())
     }
@@ -290,6 +294,11 @@ impl IncomingValue {
             Sender::Relayed => confirm_login(&self.node).await,
             Sender::Plain { .. } if current_login::get().is_none() => Ok(()),
             Sender::Plain { deadline } => {
+                // A board that has caught up needs only a round trip.
+                if let Ok(Ok(())) = timeout(CONFIRM_TIMEOUT, confirm_login(&self.node)).await {
+                    return Ok(());
+                }
+
                 // Catching up can take minutes, during which small uploads still work and need the permit.
                 let _waiting = try_permit(&self.node.blobs.waiting_uploads, "uploads")?;
                 self.permit = None;
@@ -322,13 +331,7 @@ impl IncomingValue {
     /// Passes a chunk to the open transfer.
     async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), Error> {
         let upload = self.blob_upload.as_mut().expect("the caller has opened it");
-        upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))?;
-
-        // The fullest disk may be that of a queued peer, and then no measurement shows these bytes.
-        if !upload.has_queued_peers() {
-            self.limit.record_written(upload.size());
-        }
-        Ok(())
+        upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
     }
 
     /// Ends the value. For a blob, waits until a quorum holds it or the leader changes.
@@ -351,6 +354,7 @@ impl IncomingValue {
 
         let _permit = if self.is_direct() { self.permit.take() } else { None };
         let upload_began_at = self.direct_upload().map(|upload| upload.began_at);
+        let _admission = self.admission;
         let md5 = self.md5.map(|md5| md5.finalize().into());
 
         let Some(upload) = self.blob_upload else {
@@ -359,7 +363,14 @@ impl IncomingValue {
             }
             let value = self.buffer.to_vec();
             let size = self.buffer.len() as u64;
-            return Ok(ReceivedValue { value: Value::Inline(value), size, md5, blob: None, _permit });
+            return Ok(ReceivedValue {
+                value: Value::Inline(value),
+                size,
+                md5,
+                blob: None,
+                _permit,
+                _admission,
+            });
         };
 
         let hash = expected_hash.map_or_else(|| upload.hash(), BlobHash);
@@ -373,7 +384,14 @@ impl IncomingValue {
         };
 
         let blob = ConfirmedBlob { hash, size, acks, progress: self.progress, upload_began_at, _hold: hold };
-        Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
+        Ok(ReceivedValue {
+            value: Value::Blob { hash: hash.0, size },
+            size,
+            md5,
+            blob: Some(blob),
+            _permit,
+            _admission,
+        })
     }
 }
 

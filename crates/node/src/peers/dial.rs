@@ -3,7 +3,7 @@
 //! A slow dial goes on until [`DIAL_TIMEOUT`], while fresh ones start beside it. Requests must not wait that long
 //! for a dead board, so a dial of a member ends after a second unless that member [is in contact](is_in_contact).
 
-use std::{convert::identity, error::Error, io, iter::successors, pin::pin, time::Duration};
+use std::{convert::identity, error::Error, io, iter::successors, pin::pin, sync::Arc, time::Duration};
 
 use dial::{Cause, Channel, Meter, REDIAL_PERIOD};
 use proto::v1::raft_client::RaftClient;
@@ -18,6 +18,7 @@ use trust::Principal;
 use crate::{
     Node,
     address_book::{Address, AddressBook},
+    live_state::relay::LeaderConnection,
     local_blobs::push_links::PushLink,
     net::{
         socket::{PING_TIMEOUT, PeerSocket},
@@ -198,6 +199,27 @@ pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialE
 /// Like [`dial_link`], but returns only the gRPC client.
 pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, Option<DialError>> {
     Ok(dial_link(node, id).await?.client)
+}
+
+/// Returns the connection to the leader that all relayed requests share, and dials it if there is none.
+pub async fn leader_connection(
+    node: &Node,
+    leader: NodeId,
+) -> Result<Arc<LeaderConnection>, Option<DialError>> {
+    if let Some(connection) = node.relay.connection_to(leader) {
+        return Ok(connection);
+    }
+
+    // Another request may dial while this one waits for its turn.
+    let _dialing = node.relay.dialing.lock().await;
+    if let Some(connection) = node.relay.connection_to(leader) {
+        return Ok(connection);
+    }
+
+    let client = Box::pin(dial_known(node, leader)).await?;
+    let connection = Arc::new(LeaderConnection { leader, client, stream: Default::default() });
+    *node.relay.leader.lock().unwrap() = Some(connection.clone());
+    Ok(connection)
 }
 
 /// Connects to a node for small requests. The connection is never pinged, so each request needs a timeout.

@@ -17,7 +17,7 @@ mod statuses;
 pub use clones::watch_for_clones;
 pub use dial::{
     DIAL_TIMEOUT, DialError, PEER_MESSAGE_MAX_BYTES, PeerConnection, dial, dial_known, dial_link, dial_links,
-    dial_services, is_in_contact, race_dials,
+    dial_services, is_in_contact, leader_connection, race_dials,
 };
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;

@@ -19,9 +19,11 @@ use storage::StateStore;
 use super::{
     buckets::evicting_bucket_bytes,
     deletion::{Claim, ENTRY_BYTES, EvictingBuckets},
-    planted::{Bug, is_planted},
 };
-use crate::local_blobs::dirty_shards::DirtyShards;
+use crate::{
+    disk::planted::{Bug, is_planted},
+    local_blobs::dirty_shards::DirtyShards,
+};
 
 /// An update stops once it has read this many holders, and the next one continues.
 pub const UPDATE_HOLDERS_MAX: usize = 20_000;

@@ -27,12 +27,14 @@ use super::{
     buckets::{evicts_oldest, holds_values},
     deletion::{Choice, DELETED_MAX, Deletion},
     order::{EvictionOrder, OldestFiles},
-    planted::{Bug, is_planted},
-    space::Quota,
+    planner::Quota,
     trash::TrashExpiry,
     view::StateView,
 };
-use crate::expiry_clock::ExpiryClock;
+use crate::{
+    disk::planted::{Bug, is_planted},
+    expiry_clock::ExpiryClock,
+};
 
 /// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the
 /// pages are shorter.

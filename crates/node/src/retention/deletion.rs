@@ -14,10 +14,8 @@ use replica::{
 };
 use storage::StateStore;
 
-use super::{
-    buckets::evicting_buckets,
-    planted::{Bug, is_planted},
-};
+use super::buckets::evicting_buckets;
+use crate::disk::planted::{Bug, is_planted};
 
 /// The approximate size of a trash entry's records in the database. With tiny values, these fill the disk.
 pub const ENTRY_BYTES: u64 = 200;

@@ -12,7 +12,7 @@
 //! - no learner counts that needs more than its budget;
 //! - the files that a disk lacks can only take it out of the count.
 
-use super::planted::{Bug, is_planted};
+use crate::disk::planted::{Bug, is_planted};
 
 /// A voter may use 1/n of its disk more than a quorum does before it is crowded.
 const EXTRA_USE_DIVISOR: u64 = 4;

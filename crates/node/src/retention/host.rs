@@ -7,12 +7,12 @@ use raft::{Index, NodeId};
 use replica::{Input, state::BucketChange};
 use tokio::time::Instant;
 
-use super::{choice::Chooser, deletion::Choice, peak::SavedPeak, space::Quota, view::StateView};
-use crate::{Error, disk::Disk, engine::EngineStatus};
+use super::{choice::Chooser, deletion::Choice, peak::SavedPeak, planner::Quota, view::StateView};
+use crate::{Error, disk::Disk, engine::EngineStatus, local_blobs::arriving::StoredBlobs};
 
 /// A member's report on its disk.
 pub type Report = proto::v1::TellRoomResponse;
-/// The reports of members, each with the time of its arrival.
+/// The reports of members, each with the time at which it was requested.
 pub type Reports = BTreeMap<NodeId, (Instant, Report)>;
 /// The members that are asked to measure their capacity, each with whether all data fits on its disk (see
 /// `MemberDisk::fits_backlog`).
@@ -44,6 +44,8 @@ pub trait Host {
     async fn read_barrier(&mut self) -> Result<(), Error>;
     /// Proposes a change, and returns once it is applied here. A write that fails may still take effect.
     async fn write(&mut self, change: BucketChange) -> Result<(), Error>;
+    /// Aborts a multipart upload, like `write`.
+    async fn abort_upload(&mut self, upload: u64) -> Result<(), Error>;
     /// Passes a request, such as one for a collection, to the replica.
     fn notify_replica(&mut self, input: Input);
 
@@ -51,8 +53,7 @@ pub trait Host {
 
     /// Returns this member's disk, where the task publishes its limits and findings.
     fn disk(&self) -> &Disk;
-    /// Returns the running total of the bytes that were added as blob files.
-    fn added_blob_bytes(&self) -> u64;
+    fn stored_blobs(&self) -> StoredBlobs;
     /// Returns the running total of the bytes that were written to the Raft log.
     fn logged_bytes(&self) -> u64;
     fn own_report(&self) -> Report;

@@ -13,10 +13,18 @@ use storage::SpaceState;
 
 use super::{
     host::{CapacityRequests, Host, Report, Reports},
+    planner::MemberDisk,
     projection::{DiskProjection, MemberReport, project, reported_disk},
-    space::MemberDisk,
 };
-use crate::{Node, disk::Disk, engine::EngineStatus};
+use crate::{
+    Node,
+    disk::{
+        Disk, Reading,
+        grants::ReportedClaims,
+        planted::{Bug, is_planted},
+    },
+    engine::EngineStatus,
+};
 
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs
 /// no space.
@@ -34,12 +42,12 @@ pub struct DiskReports {
 
 /// Returns this node's report on its disk.
 pub fn space_report(node: &Node) -> Report {
-    // Read these first, so that the space reading includes what they no longer count.
-    let reclaimed_index = node.disk.reclaimed();
-    let uncollected_bytes = node.disk.uncollected_bytes();
-    let frozen_bytes = node.disk.frozen().exclusive_bytes;
-    let space = *node.disk.space.borrow();
-    let cache_bytes = node.thumbnails().bytes();
+    // The claims come first: an upload that is stored in between then counts twice, instead of not at all.
+    let claims = node.disk.grants.own_claims();
+    let reading = node.disk.reading();
+    let Reading { space, reclaimed_index, uncollected_bytes, released_reserve_bytes, cache_bytes, .. } =
+        reading;
+    let frozen_bytes = reading.frozen.exclusive_bytes;
     let (missing_bytes, unchecked_folders) = {
         let missing = node.blobs.inventory.missing();
         (missing.bytes(), missing.unchecked().len())
@@ -63,7 +71,9 @@ pub fn space_report(node: &Node) -> Report {
         cache_bytes,
         node_id: node.id.0,
         is_at_floor: space.state == SpaceState::Floor,
-        released_reserve_bytes: node.disk.released_reserve_bytes.load(Ordering::Relaxed),
+        released_reserve_bytes,
+        arriving_bytes: reading.arriving_bytes(node.blobs.inventory.arriving.stored().total_bytes),
+        claims,
         ..Report::default()
     };
     with_limits(report, &node.disk)
@@ -76,6 +86,7 @@ pub fn with_limits(report: Report, disk: &Disk) -> Report {
         headroom_bytes: disk.headroom.cluster_bytes(),
         protected_bytes: disk.protected_bytes.load(Ordering::Relaxed),
         allowance_bytes: disk.allowance.left_bytes(),
+        grantable_bytes: disk.grants.grantable_bytes(),
         ..report
     }
 }
@@ -90,24 +101,59 @@ pub fn is_newcomer(membership: &Membership, id: NodeId) -> bool {
     membership.promoting(id).is_some()
 }
 
-impl DiskReports {
-    /// Polls the voters and the newcomers for the leader. Returns the disks of those with a valid report, and
-    /// the leader's own.
-    pub async fn poll_disks(&mut self, host: &mut impl Host) -> BTreeMap<NodeId, MemberDisk> {
-        let status = host.status();
-        let membership = &status.membership;
-        let is_polled =
-            |id: &NodeId| *id != status.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
-        self.poll(host, membership.members().filter(is_polled).collect()).await;
+/// Returns how much a disk can take if no upload runs, and its garbage and its cache are freed.
+pub fn room_without_deleting(report: &Report) -> i64 {
+    let spare_bytes = report.spare_bytes.saturating_add(report.arriving_bytes);
+    spare_bytes.saturating_add_unsigned(report.uncollected_bytes + report.cache_bytes)
+}
 
-        // The poll may have taken a second.
+/// Returns whether eviction plans for a member's disk.
+fn is_planned(membership: &Membership, id: NodeId) -> bool {
+    membership.is_voter(id) || is_newcomer(membership, id)
+}
+
+impl DiskReports {
+    /// Polls the voters, the newcomers and the other members that have claims, for the leader.
+    pub async fn poll_members(&mut self, host: &mut impl Host) {
+        let status = host.status();
+        let claims = host.disk().grants.counted_claims();
+        let has_claims = |id| claims.iter().any(|(board, _)| *board == Some(id));
+        let is_polled =
+            |id: &NodeId| *id != status.id && (is_planned(&status.membership, *id) || has_claims(*id));
+        self.poll(host, status.membership.members().filter(is_polled).collect()).await;
+    }
+
+    /// Returns the claims in the valid reports.
+    pub fn claims(&self) -> impl Iterator<Item = ReportedClaims<'_>> {
+        let reports = self.reports.iter().filter(|_| !is_planted(Bug::ClaimsNotReported));
+        reports.map(|(id, (asked_at, report))| ReportedClaims {
+            board: Some(*id),
+            asked_at: *asked_at,
+            claims: &report.claims,
+        })
+    }
+
+    /// Returns how much more the leader's disk can take than a quorum of the voters that have reported.
+    pub fn lead_over_quorum(&self, own_report: &Report, membership: &Membership) -> i64 {
+        let voters =
+            self.reports.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, (_, report))| report);
+        let mut rooms = Vec::from_iter(voters.chain([own_report]).map(room_without_deleting));
+        rooms.sort_unstable();
+
+        let quorum_bytes = rooms[rooms.len().saturating_sub(membership.voters.len() / 2 + 1)];
+        room_without_deleting(own_report).saturating_sub(quorum_bytes)
+    }
+
+    /// Returns the disks of the voters and the newcomers with a valid report, and the leader's own.
+    pub fn disks(&mut self, host: &mut impl Host, own_report: Report) -> BTreeMap<NodeId, MemberDisk> {
         let status = host.status();
         let mut reports: BTreeMap<NodeId, MemberReport> = self
             .reports
             .iter()
-            .map(|(id, (_, space))| (*id, follower_report(&status, *id, *space)))
+            .filter(|(id, _)| is_planned(&status.membership, **id))
+            .map(|(id, (_, space))| (*id, follower_report(&status, *id, space.clone())))
             .collect();
-        reports.insert(status.id, MemberReport::of_leader(host.own_report()));
+        reports.insert(status.id, MemberReport::of_leader(own_report));
 
         let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
         let DiskProjection { mut disks, to_measure } = project(&reports, status.id, low_mark_bytes);
@@ -124,9 +170,9 @@ impl DiskReports {
         }
 
         // Free extra space on this disk if the next snapshot transfer needs it.
-        let reserve_bytes = host.disk().transfers.reserve_bytes.load(Ordering::Relaxed);
+        let wanted_bytes = host.disk().transfers.wanted_bytes.load(Ordering::Relaxed);
         let own_disk = disks.get_mut(&status.id).expect("every report has a disk");
-        own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(reserve_bytes);
+        own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(wanted_bytes);
         disks
     }
 
@@ -142,7 +188,7 @@ impl DiskReports {
 
     /// Returns the report with the most protected bytes, or `None` if no member has answered.
     pub fn most_protective(&self) -> Option<Report> {
-        self.reports.values().map(|(_, report)| *report).max_by_key(|report| report.protected_bytes)
+        self.reports.values().map(|(_, report)| report).max_by_key(|report| report.protected_bytes).cloned()
     }
 
     /// Polls the leader. Returns `None` if this node leads, knows no leader, or has no valid report from it.
@@ -156,8 +202,7 @@ impl DiskReports {
     /// Asks the members in `ids` for their reports, and forgets all other members.
     async fn poll(&mut self, host: &mut impl Host, ids: Vec<NodeId>) {
         self.reports.extend(host.request_reports(&ids, std::mem::take(&mut self.to_measure)).await);
-        self.reports
-            .retain(|id, (reported_at, _)| ids.contains(id) && host.now() - *reported_at < REPORT_LIFETIME);
+        self.reports.retain(|id, (asked_at, _)| ids.contains(id) && host.now() - *asked_at < REPORT_LIFETIME);
     }
 }
 

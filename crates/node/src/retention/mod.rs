@@ -26,33 +26,35 @@
 //! - `view` reads the state for these modules, and `buckets` selects the evicting buckets.
 //!
 //! How much to evict:
-//! - `space` computes the target, and how much other buckets may take (`disk::allowance`);
+//! - `planner` computes the target, and how much other buckets may take (`disk::allowance`);
 //! - `peak` tracks the limit, `rate` the incoming data, and `reclaims` the deletions that are not reclaimed
 //!   yet;
 //! - `members` polls the members' disks, and `projection` predicts each disk once it has all files;
 //! - `fit` decides for which disks files are evicted.
 //!
-//! The rest:
-//! - `review` finds the disks to warn the owner about, and `remedy` the `--max` with which one would fit;
-//! - `limit` rejects values that can never fit;
-//! - `unfinished` measures the open multipart uploads;
-//! - `planted` lists deliberate bugs for the property tests.
+//! Which uploads may take space:
+//! - `admission` checks an upload before and while it arrives, and `claims` gets it a grant (`disk::grants`);
+//! - `multiparts` measures the open multipart uploads.
+//!
+//! `review` finds the disks to warn the owner about, and `remedy` the `--max` with which one would fit.
 
 mod account;
+mod admission;
 mod buckets;
 mod choice;
+mod claims;
 mod clock_task;
 mod deletion;
 mod fit;
 mod host;
 #[cfg(test)]
 mod key_scenarios;
-mod limit;
 mod members;
+mod multiparts;
 mod node_host;
 mod order;
 mod peak;
-mod planted;
+mod planner;
 mod projection;
 #[cfg(test)]
 mod properties;
@@ -62,31 +64,45 @@ mod remedy;
 mod review;
 #[cfg(test)]
 mod scenarios;
-mod space;
 mod task;
 mod trash;
-mod unfinished;
 mod view;
 
 use std::sync::atomic::Ordering;
 
 use crate::Node;
 
+pub use admission::Admission;
+pub use claims::answer_claim;
 pub use clock_task::run_expiry_clock;
-pub use limit::SizeLimit;
 pub use members::{disk_of, space_report};
 pub use node_host::enforce_bucket_rules;
-pub(crate) use space::margin;
+pub(crate) use planner::margin;
+
+/// Returns whether all disks can take `bytes` more, and are then still a margin away from evicting. Each eviction
+/// frees a little more than is needed, and disks are full although they have that much.
+pub fn has_headroom_for(node: &Node, bytes: u64) -> bool {
+    let space = *node.disk.space.borrow();
+    let margin_bytes = margin(space.low_mark_bytes);
+    let local_bytes = space.spare_bytes().saturating_sub_unsigned(margin_bytes);
+    let headroom_bytes =
+        node.disk.headroom.cluster_bytes().map_or(local_bytes, |bytes| bytes.min(local_bytes));
+    headroom_bytes.saturating_sub_unsigned(bytes.saturating_add(margin_bytes)) >= 0
+}
 
 /// Returns how much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
     let space = *node.disk.space.borrow();
-    space::cache_growth_bytes(space.spare_bytes(), space.low_mark_bytes, node.disk.allowance.left_bytes())
+    planner::cache_growth_bytes(space.spare_bytes(), space.low_mark_bytes, node.disk.allowance.left_bytes())
 }
 
 /// Returns whether the frozen copies of the state must be dropped, because eviction counts on their space.
 pub(crate) fn needs_frozen_space(disk: &crate::disk::Disk) -> bool {
     let space = *disk.space.borrow();
     disk.is_reclaiming.load(Ordering::Relaxed)
-        && space::needs_frozen_space(space.spare_bytes(), disk.frozen().exclusive_bytes, space.low_mark_bytes)
+        && planner::needs_frozen_space(
+            space.spare_bytes(),
+            disk.reading().frozen.exclusive_bytes,
+            space.low_mark_bytes,
+        )
 }

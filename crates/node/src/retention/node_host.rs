@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use dial::Channel;
 use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Index, NodeId};
-use replica::{Actor, Command, Input, Operation, Origin, state::BucketChange};
+use replica::{
+    Actor, Command, Input, Operation, Origin,
+    state::{BucketChange, UploadChange},
+};
 use tokio::{
     task::{JoinSet, spawn_blocking},
     time::{Instant, sleep, timeout},
@@ -17,21 +20,24 @@ use super::{
     deletion::Choice,
     host::{CapacityRequests, Host, Report, Reports},
     members::space_report,
+    multiparts::MultipartSizes,
     peak::{self, Peak, SavedPeak},
-    space::Quota,
+    planner::Quota,
     task::{PERIOD, RetentionTask},
-    unfinished::UnfinishedUploads,
     view::StateView,
 };
 use crate::{
     Error, Member, Node, clock,
     disk::Disk,
     engine::EngineStatus,
+    local_blobs::arriving::StoredBlobs,
     peers::{PolledConnection, dial_services},
     requests::{blocking, read_barrier, read_state, write},
 };
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The shortest pause between two passes, however many uploads ask for a measurement.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
 
 /// Applies the rules of buckets while this node is the leader. Runs as long as the node.
 pub async fn enforce_bucket_rules(node: Arc<Node>) {
@@ -43,7 +49,7 @@ pub async fn enforce_bucket_rules(node: Arc<Node>) {
         node: &node,
         member,
         account: Account::default(),
-        unfinished: UnfinishedUploads::default(),
+        multipart_sizes: MultipartSizes::default(),
         connections: BTreeMap::new(),
     };
 
@@ -57,8 +63,13 @@ pub async fn enforce_bucket_rules(node: Arc<Node>) {
 
         // A new leader checks at once: disks may be nearly full.
         let elected = statuses.wait_for(|status| status.settled_leader && !was_leader);
-        if let Ok(Err(_)) = timeout(pause, elected).await {
-            return;
+        let asked = async {
+            sleep(PAUSE_MIN).await;
+            node.disk.grants.wants_measurement.notified().await;
+        };
+        tokio::select! {
+            result = timeout(pause, elected) => if let Ok(Err(_)) = result { return },
+            () = asked => {}
         }
     }
 }
@@ -67,7 +78,7 @@ struct NodeHost<'a> {
     node: &'a Arc<Node>,
     member: &'a Member,
     account: Account,
-    unfinished: UnfinishedUploads,
+    multipart_sizes: MultipartSizes,
     /// The connections to the members that were polled last.
     connections: BTreeMap<NodeId, PolledConnection>,
 }
@@ -97,15 +108,16 @@ impl Host for NodeHost<'_> {
     async fn read_view(&mut self) -> Result<StateView, Error> {
         let inventory = self.node.blobs.inventory.clone();
         let mut account = std::mem::take(&mut self.account);
-        let unfinished = std::mem::take(&mut self.unfinished);
+        let mut sizes = std::mem::take(&mut self.multipart_sizes);
         let view;
-        (view, self.account, self.unfinished) = read_state(self.node, move |state| {
-            let view = StateView::read(state, &mut account, &inventory.dirty_shards)?;
-            Ok((view, account, unfinished.updated(state)?))
+        (view, self.account, self.multipart_sizes) = read_state(self.node, move |state| {
+            let view = StateView::read(state, &mut account, &mut sizes, &inventory.dirty_shards)?;
+            Ok((view, account, sizes))
         })
         .await?;
 
-        self.node.disk.findings.lock().unwrap().unfinished_upload_bytes = self.unfinished.bytes();
+        self.node.disk.findings.lock().unwrap().unfinished_upload_bytes =
+            view.uploads.iter().map(|upload| upload.bytes).sum();
         self.node.counts.set_buckets(&view.buckets);
         self.node.timekeeper.set_pause(view.pause_s());
         Ok(view)
@@ -145,6 +157,11 @@ impl Host for NodeHost<'_> {
         write(self.node, command, None).await.map(drop)
     }
 
+    async fn abort_upload(&mut self, upload: u64) -> Result<(), Error> {
+        let operation = Operation::Upload(UploadChange::Abort { upload });
+        write(self.node, Command { session: None, operation, origin: None }, None).await.map(drop)
+    }
+
     fn notify_replica(&mut self, input: Input) {
         self.member.engine.inbox().complete([input]);
     }
@@ -153,8 +170,8 @@ impl Host for NodeHost<'_> {
         &self.node.disk
     }
 
-    fn added_blob_bytes(&self) -> u64 {
-        self.node.blobs.files.added_bytes()
+    fn stored_blobs(&self) -> StoredBlobs {
+        self.node.blobs.inventory.arriving.stored()
     }
 
     fn logged_bytes(&self) -> u64 {
@@ -171,6 +188,7 @@ impl Host for NodeHost<'_> {
 
     async fn request_reports(&mut self, ids: &[NodeId], to_measure: CapacityRequests) -> Reports {
         let mut connections = std::mem::take(&mut self.connections);
+        let asked_at = Instant::now();
         let mut requests = JoinSet::new();
         for id in ids.iter().copied() {
             let node = self.node.clone();
@@ -193,7 +211,7 @@ impl Host for NodeHost<'_> {
         while let Some(response) = requests.join_next().await {
             if let Ok((id, connection, report)) = response {
                 self.connections.insert(id, connection);
-                reports.extend(report.map(|report| (id, (Instant::now(), report))));
+                reports.extend(report.map(|report| (id, (asked_at, report))));
             }
         }
         reports

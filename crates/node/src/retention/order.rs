@@ -23,10 +23,10 @@ use storage::StateStore;
 use super::{
     buckets::evicting_buckets,
     deletion::{Choice, Deletion},
-    planted::{Bug, is_planted},
-    space::Quota,
+    planner::Quota,
     view::StateView,
 };
+use crate::disk::planted::{Bug, is_planted};
 
 /// The most entries that a step skips in one choice. The next choice continues behind them.
 pub const SKIPPED_MAX: usize = 2_000;

@@ -13,9 +13,9 @@ use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
 use super::{
     buckets::{evicting_buckets, net_bytes_written},
-    planted::{Bug, is_planted},
     view::StateView,
 };
+use crate::disk::planted::{Bug, is_planted};
 
 const FILE: &str = "retention";
 /// A change counts once it reaches 1/n of the peak. Smaller ones would wear the card, and files that are

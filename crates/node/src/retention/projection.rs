@@ -12,12 +12,12 @@ use storage::Reserve;
 
 use super::{
     fit::DiskRole,
-    planted::{Bug, is_planted},
-    space::{Backlog, MemberDisk, margin, working_bytes},
+    planner::{Backlog, MemberDisk, margin, working_bytes},
 };
+use crate::disk::planted::{Bug, is_planted};
 
 /// A member's report on its disk, together with the leader's knowledge of that member.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct MemberReport {
     pub space: TellRoomResponse,
     /// The member is a learner that is to become a voter.
@@ -127,6 +127,7 @@ pub fn reported_disk(report: &TellRoomResponse) -> MemberDisk {
         reclaimed_index: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
         released_reserve_bytes: report.released_reserve_bytes,
+        arriving_bytes: report.arriving_bytes,
         ..MemberDisk::default()
     }
 }
@@ -173,31 +174,31 @@ mod tests {
 
     #[test]
     fn only_a_member_that_may_lack_much_is_measured_with_the_reference() {
-        let complete = lacking(0);
-        assert!(ids_to_measure([complete, complete, lacking(100)]).is_empty());
-        assert_eq!(ids_to_measure([complete, complete, lacking(101)]), [1, 3]);
-        assert_eq!(ids_to_measure([lacking(101), complete, complete]), [1, 2]);
+        let complete = || lacking(0);
+        assert!(ids_to_measure([complete(), complete(), lacking(100)]).is_empty());
+        assert_eq!(ids_to_measure([complete(), complete(), lacking(101)]), [1, 3]);
+        assert_eq!(ids_to_measure([lacking(101), complete(), complete()]), [1, 2]);
         assert_eq!(
-            ids_to_measure([complete, MemberReport { is_behind: true, ..complete }, complete]),
+            ids_to_measure([complete(), MemberReport { is_behind: true, ..complete() }, complete()]),
             [1, 2]
         );
 
-        let mut rebooted = complete;
+        let mut rebooted = complete();
         rebooted.space.is_checking_blobs = true;
-        assert!(ids_to_measure([rebooted; 3]).is_empty());
+        assert!(ids_to_measure([(); 3].map(|()| rebooted.clone())).is_empty());
         rebooted.space.spare_bytes = 49;
-        assert_eq!(ids_to_measure([complete, complete, rebooted]), [1, 3]);
+        assert_eq!(ids_to_measure([complete(), complete(), rebooted]), [1, 3]);
     }
 
     #[test]
     fn files_that_all_boards_lack_leave_a_reference() {
-        assert_eq!(projection_of([lacking(500); 3]).disks[&NodeId(1)].backlog, Backlog::default());
+        assert_eq!(projection_of([500; 3].map(lacking)).disks[&NodeId(1)].backlog, Backlog::default());
     }
 
     #[test]
     fn the_thumbnails_of_the_reference_are_not_projected() {
         let report = TellRoomResponse { capacity_bytes: Some(1_000), ..lacking(0).space };
-        let reference = TellRoomResponse { cache_bytes: 30, ..report };
+        let reference = TellRoomResponse { cache_bytes: 30, ..report.clone() };
         assert_eq!(complete_disk(&report, &reference).unwrap().spare_bytes, 80);
     }
 }

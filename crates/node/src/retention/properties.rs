@@ -4,7 +4,8 @@
 //! retention task (`cluster`).
 //!
 //! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
-//! count, and `stalling` the cost of a voter that applies no entries. `rare` has the histories that are too
+//! count, `stalling` the cost of a voter that applies no entries, and `uploads` that of large uploads.
+//! `rare` has the histories that are too
 //! unlikely to arise at random.
 
 mod cluster;
@@ -14,6 +15,7 @@ mod rare;
 mod stalling;
 mod stores;
 mod unequal;
+mod uploads;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -30,10 +32,8 @@ use self::{
     random::Random,
     stores::{RealStore, Store},
 };
-use super::{
-    host::Report,
-    planted::{Bug, PLANTED},
-};
+use super::host::Report;
+use crate::disk::planted::{Bug, PLANTED};
 
 const SEEDS: u64 = 60;
 const SECONDS: u64 = 400;
@@ -208,7 +208,7 @@ impl World {
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
         }
-        if !self.cluster.leader().disk.allowance.admits(&store, self.cluster.now.into_std()) {
+        if !self.cluster.leader().disk.allowance.admits(&store) {
             self.counts.album_refusals += 1;
             return None;
         }
@@ -219,7 +219,7 @@ impl World {
         }
         self.references.insert(blob, 1);
         self.blob_bytes += size;
-        self.cluster.added_blob_bytes += size;
+        self.cluster.stored_blobs.picture_bytes += size;
         Some(File { key, revision, blob, size })
     }
 
@@ -271,13 +271,7 @@ impl World {
                     let from = file.key.clone();
                     let key = self.new_key("album");
                     let allowance = &self.cluster.leader().disk.allowance;
-                    if allowance.admits_copy(
-                        from.as_bytes(),
-                        key.as_bytes(),
-                        file.size,
-                        true,
-                        self.cluster.now.into_std(),
-                    ) {
+                    if allowance.admits_copy(from.as_bytes(), key.as_bytes(), file.size, true) {
                         *self.references.entry(file.blob).or_default() += 1;
                         self.album.push(File { key: key.clone(), ..file });
                         let condition = Condition::Always;

@@ -2,6 +2,9 @@
 //!
 //! Only bytes that reach the disk count. Buckets also grow by copies, by restores, and by older values when
 //! they get their first rules, which would look like a flood and evict pictures for it.
+//!
+//! An upload counts only once it is stored, and only if it did not have to ask for its space. So neither failed
+//! uploads nor videos evict pictures in advance for a flood that never comes.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -13,8 +16,12 @@ const WINDOWS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10),
 /// A reading of the node's counters. Only the differences between readings matter.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
-    /// The bytes that were added as blob files.
+    /// The bytes of the stored uploads of up to `PICTURE_MAX_BYTES`.
     pub blob_bytes: u64,
+    /// The bytes of the larger stored uploads of up to `CLIP_MAX_BYTES`, in any bucket.
+    pub clip_bytes: u64,
+    /// Like `net_written_bytes`, for the buckets with `delete-oldest`.
+    pub evicting_written_bytes: u64,
     /// The bytes that were written to the Raft log.
     pub logged_bytes: u64,
     /// The bytes that were written to buckets with rules, less those that users deleted.
@@ -41,7 +48,13 @@ impl Inflow {
         let small_value_bytes =
             growth(|totals| totals.net_written_bytes).min(growth(|totals| totals.logged_bytes));
         let small_value_bytes = if totals.restores == last.restores { small_value_bytes } else { 0 };
-        self.bytes += growth(|totals| totals.blob_bytes) + small_value_bytes;
+
+        // Clips in other buckets had a grant.
+        let blob_bytes = growth(|totals| totals.blob_bytes);
+        let camera_bytes = growth(|totals| totals.evicting_written_bytes).saturating_sub(blob_bytes);
+        let clip_bytes = growth(|totals| totals.clip_bytes).min(camera_bytes);
+
+        self.bytes += blob_bytes + clip_bytes + small_value_bytes;
         self.rate.record(self.bytes, now);
     }
 
@@ -117,7 +130,7 @@ mod tests {
             let mut inflow = Inflow::default();
             inflow.record(Totals::default(), start);
             inflow.record(
-                Totals { blob_bytes, logged_bytes, net_written_bytes, restores: 0 },
+                Totals { blob_bytes, logged_bytes, net_written_bytes, ..Totals::default() },
                 start + Duration::from_secs(1),
             );
             (inflow.rate.per_s(), inflow.rate.recent_bytes())
@@ -133,8 +146,12 @@ mod tests {
         let start = Instant::now();
         let mut inflow = Inflow::default();
         inflow.record(Totals::default(), start);
-        let restored =
-            Totals { blob_bytes: 0, logged_bytes: 600_000, net_written_bytes: 18_000_000, restores: 4_000 };
+        let restored = Totals {
+            logged_bytes: 600_000,
+            net_written_bytes: 18_000_000,
+            restores: 4_000,
+            ..Totals::default()
+        };
         inflow.record(restored, start + Duration::from_secs(1));
         assert_eq!(inflow.rate.recent_bytes(), 0);
     }

@@ -8,7 +8,7 @@ use rules::cli_values::{Retention, approximate_size};
 
 use super::{
     buckets::evicting_buckets,
-    space::{Load, margin},
+    planner::{Load, margin},
 };
 
 /// The most commands that are spelled out, so that they fit into a notification. Further buckets are only

@@ -11,8 +11,8 @@ use replica::state::Bucket;
 
 use super::{
     fit::{CandidateDisk, DiskFit, DiskRole, Occupancy},
+    planner::{EvictionPlanner, Load, MemberDisk, working_bytes},
     remedy,
-    space::{EvictionPlanner, Load, MemberDisk, working_bytes},
 };
 use crate::disk::{DiskReview, StalledVoter, UnfitDisk};
 

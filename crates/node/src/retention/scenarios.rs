@@ -10,7 +10,7 @@ use replica::{
 use storage::{MemState, StateStore, testing::CountingState};
 use tokio::time::Instant;
 
-use super::{account::Account, choice::Chooser, deletion::Choice, space::Quota, view::StateView};
+use super::{account::Account, choice::Chooser, deletion::Choice, planner::Quota, view::StateView};
 use crate::{
     expiry_clock::{ClockInput, ExpiryClock},
     local_blobs::dirty_shards::DirtyShards,
@@ -66,7 +66,7 @@ impl Scenario {
     }
 
     fn view(&mut self) -> StateView {
-        StateView::read(&self.state, &mut self.account, &self.dirty_shards).unwrap()
+        StateView::read(&self.state, &mut self.account, &mut Default::default(), &self.dirty_shards).unwrap()
     }
 
     /// Creates a bucket.

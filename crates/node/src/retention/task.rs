@@ -7,6 +7,7 @@
 //! Terms:
 //! - To *evict* is to delete for disk space, from the trashes and the buckets with `delete-oldest`.
 //! - The *allowance* is how many bytes all other keys may still add (see `disk::allowance`).
+//! - The *room* is the space that can be granted to uploads (see `disk::room`).
 //! - The *peak* is the most that those buckets have held. Eviction stops at half of it (see `peak`).
 //! - A *newcomer* is a learner that is to become a voter.
 
@@ -17,19 +18,30 @@ use tokio::time::Instant;
 
 use super::{
     account::StoredBytes,
-    buckets::net_bytes_written,
+    buckets::{evicting_buckets, net_bytes_written},
     choice::Chooser,
     deletion::Choice,
-    host::Host,
-    members::{DiskReports, is_newcomer},
+    host::{Host, Report},
+    members::{DiskReports, is_newcomer, room_without_deleting},
+    multiparts::MultipartActivity,
     peak::Peak,
-    planted::{Bug, is_planted},
+    planner::{EvictionPlanner, EvictionTarget, Load, margin, working_bytes},
+    projection::reported_disk,
     rate::{Inflow, Totals},
     review::{classified, review},
-    space::{EvictionPlanner, EvictionTarget, Load, working_bytes},
     view::StateView,
 };
-use crate::{Error, disk::DiskReview};
+use crate::{
+    Error,
+    disk::{
+        DiskReview,
+        allowance::MeasuredWrites,
+        grants::{ReportedClaims, Scope},
+        planted::{Bug, is_planted},
+        room::{OpenMultipart, Room},
+    },
+    local_blobs::arriving::CLIP_MAX_BYTES,
+};
 
 /// The normal interval between passes.
 pub const PERIOD: Duration = Duration::from_secs(5);
@@ -44,6 +56,8 @@ const PASS_TIME_MAX: Duration = Duration::from_secs(3);
 /// After each change the leader pauses for this multiple of the time it took, to limit the effect on
 /// requests. It does not pause while it evicts.
 const REST_FACTOR: u32 = 3;
+/// Eviction runs ahead of the granted uploads by at most 1/n of the pictures, or the working space if that is more.
+const AHEAD_DIVISOR: u64 = 10;
 /// Interval between log lines about values evicted from full disks.
 const LOG_PERIOD: Duration = Duration::from_secs(3_600);
 
@@ -65,6 +79,12 @@ pub struct RetentionTask {
 struct LeaderState {
     chooser: Chooser,
     planner: EvictionPlanner,
+    multiparts: MultipartActivity,
+    /// See [`Load::granted_ahead_bytes`].
+    granted_ahead_bytes: u64,
+    /// How much more this disk could take than a quorum of the disks, at the last poll. An idle cluster without
+    /// anything to evict is not polled.
+    own_lead_bytes: i64,
     /// Whether this node has begun a pass since it became the leader.
     has_started: bool,
     /// Whether the peaks of the other members have been taken into account.
@@ -74,6 +94,28 @@ struct LeaderState {
     /// Bytes evicted for disk space since `eviction_logged_at`.
     unlogged_bytes: u64,
     eviction_logged_at: Option<Instant>,
+}
+
+/// This member's disk at the beginning of a measurement. The other members are asked at the same moment, so that an
+/// upload which ends meanwhile is either running in all reports, or stored.
+struct Measurement {
+    began_at: Instant,
+    writes: MeasuredWrites,
+    own_report: Report,
+}
+
+impl Measurement {
+    fn begin(host: &impl Host) -> Measurement {
+        Measurement {
+            began_at: host.now(),
+            writes: host.disk().allowance.measured_writes(),
+            own_report: host.own_report(),
+        }
+    }
+
+    fn own_claims(&self) -> ReportedClaims<'_> {
+        ReportedClaims { board: None, asked_at: self.began_at, claims: &self.own_report.claims }
+    }
 }
 
 impl RetentionTask {
@@ -122,16 +164,33 @@ impl RetentionTask {
         let membership = &status.membership;
         let has_newcomer = membership.members().any(|id| is_newcomer(membership, id));
         let has_full_peer = status.peers.iter().any(|peer| peer.is_at_floor);
-        let (target, review) = if can_free || has_newcomer || has_full_peer {
-            self.plan_eviction(host).await
+        let needs_plan = can_free || has_newcomer || has_full_peer;
+
+        let measurement = Measurement::begin(host);
+        if host.disk().grants.take_interest() || needs_plan {
+            self.reports.poll_members(host).await;
+            self.leader.own_lead_bytes = self.reports.lead_over_quorum(&measurement.own_report, membership);
+        } else {
+            self.reports = DiskReports::default();
+        }
+        let reported_claims = self.reports.claims().chain([measurement.own_claims()]);
+        host.disk().grants.record_reports(reported_claims, host.now());
+
+        let (target, review) = if needs_plan {
+            self.plan_eviction(host, &measurement.own_report).await
         } else {
             (EvictionTarget::default(), DiskReview { is_complete: true, ..DiskReview::default() })
         };
+        host.disk().allowance.measured(target.allowance_bytes, measurement.writes);
+        self.record_multipart_activity(host);
+        self.publish_room(host, &target, &measurement, Scope::Cluster);
 
         let awaits_measurement = !review.is_complete;
         host.disk().findings.lock().unwrap().review = review;
         self.publish_reclaiming(host);
         host.disk().headroom.measured(can_free.then_some(target.headroom_bytes));
+
+        self.abort_idle_multipart(host).await?;
 
         // After a failure, the chooser has moved past entries that are still there.
         let is_done = self.apply_rules(host, target).await.inspect_err(|_| {
@@ -140,7 +199,11 @@ impl RetentionTask {
             }
         })?;
 
-        if target.collect || target.bytes > 0 || self.take_due_collection(host) {
+        if target.collect
+            || target.bytes > 0
+            || self.needs_garbage_space(host)
+            || self.take_due_collection(host)
+        {
             host.notify_replica(Input::CollectSoon);
         }
         Ok(target.is_nearly_full || !is_done || has_newcomer || awaits_measurement)
@@ -151,18 +214,88 @@ impl RetentionTask {
         self.leader = LeaderState::default();
         host.disk().findings.lock().unwrap().review = DiskReview::default();
         self.publish_reclaiming(host);
+
+        let measurement = Measurement::begin(host);
+        let estimate =
+            self.leader.planner.estimate(&reported_disk(&measurement.own_report), self.current_load(host));
+        let mut leader_room_bytes = 0;
         if self.view.has_delete_oldest_bucket() {
-            self.adopt_leader_report(host).await;
+            let grantable_bytes =
+                self.adopt_leader_report(host, estimate.allowance_bytes, measurement.writes).await;
+            leader_room_bytes = grantable_bytes.unwrap_or(0);
         } else {
             host.disk().headroom.measured(None);
         }
+
+        host.disk().grants.record_reports([measurement.own_claims()].into_iter(), host.now());
+        self.publish_room(host, &estimate, &measurement, Scope::Board { leader_room_bytes });
+    }
+
+    /// Tells the ledger how much space it can grant. Without a bucket that evicts, only the disks limit that.
+    fn publish_room(
+        &self,
+        host: &impl Host,
+        target: &EvictionTarget,
+        measurement: &Measurement,
+        scope: Scope,
+    ) {
+        let evicts = self.view.has_delete_oldest_bucket();
+        let multiparts = self.view.uploads.iter().map(|upload| {
+            let evicts = self.view.evicts(&upload.key);
+            let bytes = upload.bytes.saturating_sub(if evicts { CLIP_MAX_BYTES } else { 0 });
+            OpenMultipart {
+                id: upload.id,
+                bytes,
+                evicts,
+                is_idle: self.leader.multiparts.is_idle(upload, host.now()),
+            }
+        });
+
+        let room = Room {
+            allowance_bytes: if evicts {
+                target.allowance_bytes
+            } else {
+                self.disk_room_bytes(&measurement.own_report)
+            },
+            pictures: evicts.then(|| self.current_load(host).pictures(target)),
+            multiparts: multiparts.collect(),
+        };
+        host.disk().grants.record_room(room, scope, measurement.began_at);
+    }
+
+    /// Returns how much a quorum of the disks can take, or this disk on a follower, if the trashes are purged.
+    fn disk_room_bytes(&self, own_report: &Report) -> i64 {
+        let room_bytes = room_without_deleting(own_report).saturating_sub(self.leader.own_lead_bytes);
+        room_bytes.saturating_add_unsigned(self.view.held.total_bytes())
+    }
+
+    /// Notes which multipart uploads have a request running. Only a bucket that evicts has all boards polled all the
+    /// time, so without one, no upload becomes idle.
+    fn record_multipart_activity(&mut self, host: &impl Host) {
+        let claims = host.disk().grants.counted_claims();
+        let is_watched = self.view.has_delete_oldest_bucket();
+        let has_request = |id| !is_watched || claims.iter().any(|(_, claim)| claim.target == id);
+        self.leader.multiparts.record(&self.view.uploads, has_request, host.now());
+    }
+
+    /// Aborts the multipart upload whose share another upload needs, if it is still idle.
+    async fn abort_idle_multipart(&mut self, host: &mut impl Host) -> Result<(), Error> {
+        let Some(id) = host.disk().grants.take_upload_to_abort() else { return Ok(()) };
+        let upload = self.view.uploads.iter().find(|upload| upload.id == id);
+        if let Some(upload) = upload.filter(|upload| self.leader.multiparts.is_idle(upload, host.now())) {
+            host.abort_upload(id).await?;
+            self.leader.planner.record_deletion(upload.bytes, host.read_applied_index().await?, host.now());
+            log::info!(upload = id; "aborted an upload in parts that was idle for an hour, because another one needs its space");
+        }
+        Ok(())
     }
 
     fn next_delay(&self, host: &impl Host, is_urgent: bool) -> Duration {
         let load = self.current_load(host);
         let expected_bytes = load.rate.saturating_mul(ALLOWANCE_LOOKAHEAD.as_secs());
         let is_low = is_allowance_below(host, working_bytes(load.low_mark_bytes).max(expected_bytes));
-        if is_urgent || is_low || self.view.is_estimate { FAST_PERIOD } else { PERIOD }
+        let has_claims = !host.disk().grants.counted_claims().is_empty();
+        if is_urgent || is_low || has_claims || self.view.is_estimate { FAST_PERIOD } else { PERIOD }
     }
 
     /// Returns whether the state must be read again. In an idle cluster it need not be.
@@ -181,7 +314,7 @@ impl RetentionTask {
         self.publish_reclaiming(host);
 
         let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
-        host.disk().allowance.reserve(self.view.reservation(low_mark_bytes));
+        host.disk().allowance.set_working_space(self.view.working_space(low_mark_bytes));
         self.update_peak(host).await;
         Ok(())
     }
@@ -203,8 +336,11 @@ impl RetentionTask {
     }
 
     fn record_inflow(&mut self, host: &impl Host) {
+        let stored = host.stored_blobs();
         let totals = Totals {
-            blob_bytes: host.added_blob_bytes(),
+            blob_bytes: stored.picture_bytes,
+            clip_bytes: stored.clip_bytes,
+            evicting_written_bytes: net_bytes_written(evicting_buckets(&self.view.buckets)),
             restores: self.view.trashes.iter().map(|trash| trash.restores).sum(),
             logged_bytes: host.logged_bytes(),
             net_written_bytes: net_bytes_written(self.view.buckets.iter()),
@@ -220,40 +356,55 @@ impl RetentionTask {
             quorum: host.status().membership.voters.len() / 2 + 1,
             rate: self.inflow.rate.per_s(),
             recent_bytes: self.inflow.rate.recent_bytes(),
+            granted_ahead_bytes: self.leader.granted_ahead_bytes,
             low_mark_bytes: host.disk().space.borrow().low_mark_bytes,
         }
     }
 
-    /// Estimates the allowance from this disk alone. This is the fallback while the leader reports none.
-    fn estimate_allowance(&self, host: &impl Host) {
-        let report = host.own_report();
-        let spare_bytes = report.spare_bytes.saturating_sub_unsigned(report.released_reserve_bytes);
-        let bytes = self.current_load(host).allowance_bytes(spare_bytes);
-        host.disk().allowance.measured(bytes, host.now().into_std());
+    /// Returns for how many granted bytes eviction makes space in advance, so that a fast upload need not wait. That
+    /// is never more than has arrived, so a grant alone evicts nothing.
+    fn granted_ahead_bytes(&self, host: &impl Host) -> u64 {
+        let claims = host.disk().grants.counted_claims().into_iter().map(|(_, claim)| claim);
+        let ahead = claims
+            .map(|claim| claim.granted_bytes.saturating_sub(claim.arrived_bytes).min(claim.arrived_bytes));
+
+        let working_bytes = working_bytes(host.disk().space.borrow().low_mark_bytes);
+        ahead.sum::<u64>().min((self.view.held.file_bytes / AHEAD_DIVISOR).max(working_bytes))
     }
 
-    /// Takes over the leader's allowance and peak. A new leader has none to report yet.
-    async fn adopt_leader_report(&mut self, host: &mut impl Host) {
+    /// Takes over the leader's allowance and peak, and returns how much it would grant to any upload. While the leader
+    /// reports no allowance, this board's own estimate applies.
+    async fn adopt_leader_report(
+        &mut self,
+        host: &mut impl Host,
+        estimated_bytes: i64,
+        writes: MeasuredWrites,
+    ) -> Option<u64> {
         if host.disk().allowance.left_bytes().is_none() {
-            self.estimate_allowance(host);
+            host.disk().allowance.measured(estimated_bytes, writes);
         }
 
-        let Some(report) = self.reports.poll_leader(host).await else { return };
+        let report = self.reports.poll_leader(host).await?;
         host.disk().headroom.measured(report.headroom_bytes);
+        host.disk().allowance.measured(report.allowance_bytes.unwrap_or(estimated_bytes), writes);
 
-        let Some(bytes) = report.allowance_bytes else { return self.estimate_allowance(host) };
-        host.disk().allowance.measured(bytes, host.now().into_std());
-        if !is_planted(Bug::FollowerAdoptsNoPeak) {
-            self.peak.adopt_limit(report.protected_bytes, report.overshoot_bytes);
+        if report.allowance_bytes.is_some() {
+            if !is_planted(Bug::FollowerAdoptsNoPeak) {
+                self.peak.adopt_limit(report.protected_bytes, report.overshoot_bytes);
+            }
+            self.update_peak(host).await;
         }
-        self.update_peak(host).await;
+        report.grantable_bytes
     }
 
-    /// Polls the members' disks, and updates the allowance. Returns how much to evict, and the findings about
-    /// the disks for the status.
-    async fn plan_eviction(&mut self, host: &mut impl Host) -> (EvictionTarget, DiskReview) {
-        let started_at = host.now();
-        let disks = self.reports.poll_disks(host).await;
+    /// Returns how much to evict for the disks that were polled, and the findings about them for the status.
+    async fn plan_eviction(
+        &mut self,
+        host: &mut impl Host,
+        own_report: &Report,
+    ) -> (EvictionTarget, DiskReview) {
+        let disks = self.reports.disks(host, own_report.clone());
+        self.leader.granted_ahead_bytes = self.granted_ahead_bytes(host);
 
         // Adopt a higher peak: this board may be new, or may have been down while the buckets were larger.
         if let Some(report) = self.reports.most_protective()
@@ -276,9 +427,21 @@ impl RetentionTask {
 
         let disks = Vec::from_iter(disks.into_values());
         let collect = host.status().collect.unwrap_or(0);
-        let target = self.leader.planner.plan(&disks, load, collect, host.now());
-        host.disk().allowance.measured(target.allowance_bytes, started_at.into_std());
-        (target, review)
+        (self.leader.planner.plan(&disks, load, collect, host.now()), review)
+    }
+
+    /// Returns whether the disks have garbage whose space the granted uploads need, or much of it and are nearly
+    /// full. This also applies where nothing can be evicted.
+    fn needs_garbage_space(&self, host: &impl Host) -> bool {
+        let reading = host.disk().reading();
+        let claims = host.disk().grants.counted_claims();
+        let coming_bytes =
+            claims.iter().map(|(_, claim)| claim.granted_bytes.saturating_sub(claim.arrived_bytes));
+        let left_bytes = reading.space.spare_bytes().saturating_sub(self.leader.own_lead_bytes);
+        let left_bytes = left_bytes.saturating_sub_unsigned(coming_bytes.sum());
+
+        let is_nearly_full = left_bytes < margin(reading.space.low_mark_bytes).cast_signed();
+        is_nearly_full && (reading.has_much_garbage() || reading.uncollected_bytes > 0 && !claims.is_empty())
     }
 
     /// Returns whether a low allowance calls for a collection now, and if so restarts the interval. Users

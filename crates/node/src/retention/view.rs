@@ -12,16 +12,17 @@ use storage::StateStore;
 use super::{
     account::{Account, StoredBytes},
     buckets::{evicts_oldest, holds_values},
-    space::working_bytes,
+    multiparts::{Multipart, MultipartSizes},
+    planner::working_bytes,
 };
-use crate::{disk::allowance::Reservation, expiry_clock::pause_s, local_blobs::dirty_shards::DirtyShards};
+use crate::{disk::allowance::WorkingSpace, expiry_clock::pause_s, local_blobs::dirty_shards::DirtyShards};
 
 /// The buckets, trashes and uploads as of the index `applied`.
 #[derive(Clone, Default)]
 pub struct StateView {
     pub applied: Index,
-    /// The ids and keys of the open multipart uploads.
-    pub uploads: Vec<(u64, Key)>,
+    /// The open multipart uploads.
+    pub uploads: Vec<Multipart>,
     pub buckets: Vec<Bucket>,
     pub trashes: Vec<Trash>,
     /// The bytes that evicting all files and purging all trashes would free.
@@ -31,14 +32,15 @@ pub struct StateView {
 }
 
 impl StateView {
-    /// Reads the view from `state`, and updates `account` along the way. Blocks on the disk.
+    /// Reads the view from `state`, and updates `account` and `multipart_sizes` along the way. Blocks on the disk.
     pub fn read(
         state: &dyn StateStore,
         account: &mut Account,
+        multipart_sizes: &mut MultipartSizes,
         dirty_shards: &DirtyShards,
     ) -> Result<StateView, Error> {
         let applied = state.applied()?.index;
-        let uploads = state::uploads(state)?.into_iter().map(|upload| (upload.id, upload.key)).collect();
+        let uploads = multipart_sizes.read(state)?;
         let buckets = state::buckets(state)?;
         let trashes = state::trashes(state)?;
 
@@ -49,6 +51,12 @@ impl StateView {
 
     pub fn has_delete_oldest_bucket(&self) -> bool {
         self.buckets.iter().any(evicts_oldest)
+    }
+
+    /// Whether `key` is in a bucket with `delete-oldest`.
+    pub fn evicts(&self, key: &Key) -> bool {
+        let name = state::bucket_of(key.as_bytes());
+        self.buckets.iter().any(|bucket| evicts_oldest(bucket) && name == Some(bucket.name.as_bytes()))
     }
 
     pub fn filled_trashes(&self) -> impl Iterator<Item = &Trash> {
@@ -71,14 +79,13 @@ impl StateView {
         pause_s(bucket_keep_s.chain(trash_keep_s).flatten().min(), !self.uploads.is_empty())
     }
 
-    /// Returns the working space to reserve for the buckets with `delete-oldest` (see `disk::allowance`).
-    pub fn reservation(&self, low_mark_bytes: u64) -> Reservation {
+    /// Returns the working space of the buckets with `delete-oldest` (see `disk::allowance`).
+    pub fn working_space(&self, low_mark_bytes: u64) -> WorkingSpace {
         let evicting = self.buckets.iter().filter(|bucket| evicts_oldest(bucket));
         let buckets: BTreeSet<Vec<u8>> = evicting.map(|bucket| bucket.name.clone().into_bytes()).collect();
 
-        let is_other =
-            |key: &Key| state::bucket_of(key.as_bytes()).is_none_or(|name| !buckets.contains(name));
-        let other_uploads = self.uploads.iter().filter(|(_, key)| is_other(key)).map(|(id, _)| *id).collect();
-        Reservation { buckets, other_uploads, working_bytes: working_bytes(low_mark_bytes) }
+        let other_uploads = self.uploads.iter().filter(|upload| !self.evicts(&upload.key));
+        let other_uploads = other_uploads.map(|upload| upload.id).collect();
+        WorkingSpace { buckets, other_uploads, bytes: working_bytes(low_mark_bytes) }
     }
 }

@@ -89,7 +89,7 @@ pub async fn guard_transfers(node: Arc<Node>) {
 fn plan_next_attempt(node: &Node, start: DiskReading) -> u64 {
     let disk = &node.disk;
     let progress =
-        disk.transfers.read_bytes.load(Ordering::Relaxed) as f64 / disk.frozen().total_bytes as f64;
+        disk.transfers.read_bytes.load(Ordering::Relaxed) as f64 / disk.reading().frozen.total_bytes as f64;
     // The allowance leaves two margins, of which the transfer may use one.
     let margin = margin(disk.space.borrow().low_mark_bytes);
     let available_bytes = disk.allowance.left_bytes().map_or(0, |left| margin.saturating_add_signed(left));
@@ -121,7 +121,7 @@ async fn pause(node: &Node, member: &Member, wanted_bytes: u64) {
     let disk = &node.disk;
     disk.transfers.paused.send_replace(true);
     member.engine.inbox().complete([Input::CheckpointsPaused(true)]);
-    disk.transfers.reserve_bytes.store(wanted_bytes, Ordering::Relaxed);
+    disk.transfers.wanted_bytes.store(wanted_bytes, Ordering::Relaxed);
     sleep(PAUSE_MIN).await;
 
     // Retention aims at a whole margin more, but the database may keep half of that as garbage.
@@ -134,7 +134,7 @@ async fn pause(node: &Node, member: &Member, wanted_bytes: u64) {
         disk.findings.lock().unwrap().transfer_does_not_fit = true;
     }
 
-    disk.transfers.reserve_bytes.store(0, Ordering::Relaxed);
+    disk.transfers.wanted_bytes.store(0, Ordering::Relaxed);
     disk.transfers.paused.send_replace(false);
     member.engine.inbox().complete([Input::CheckpointsPaused(false)]);
 }

@@ -10,7 +10,13 @@ use raft::RoleName;
 use storage::{BlobHash, LogStore, Reserve, SpaceMonitor, SpaceState, StateStore};
 use tokio::{task::spawn_blocking, time::Instant};
 
-use crate::{Node, address_book::AddressCache, disk::disk_space_of, events, fatal::FatalErrors};
+use crate::{
+    Node,
+    address_book::AddressCache,
+    disk::{Reading, disk_space_of},
+    events,
+    fatal::FatalErrors,
+};
 
 const SPACE_PERIOD: Duration = Duration::from_secs(1);
 /// The pause before addresses are saved. Changes come in bursts: all members are found within seconds.
@@ -41,24 +47,39 @@ pub async fn watch_disk(
 
             let uncollected_bytes = uncollected_bytes(&task_node, &*state);
             let frozen = state.frozen_size();
+            let written_bytes = task_node.blobs.files.written_bytes();
+            let received_before = received_bytes(&task_node, &*state);
             let mut report = monitor.read()?;
             if task_node.thumbnails().trim(&report) {
                 report = monitor.read()?;
             }
-            let released_bytes = if reserve.is_held() { 0 } else { reserve.bytes() };
+            let mut released_reserve_bytes = if reserve.is_held() { 0 } else { reserve.bytes() };
             adjust_reserve(reserve, &report);
+            // Uploads must not count on the space that the reserve has just taken back.
+            if released_reserve_bytes > 0 && reserve.is_held() {
+                released_reserve_bytes = 0;
+                report = monitor.read()?;
+            }
+            // Only the bytes of uploads that were there all the time are surely in the free space.
+            let received_bytes = received_before.min(received_bytes(&task_node, &*state));
 
             let awaits_compaction = state.has_reclaimable_space(&task_node.disk.space_for_compaction(report));
-            let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
-            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen, released_bytes))
+            Ok::<_, storage::Error>(Reading {
+                space: report,
+                reclaimed_index: if awaits_compaction { swept.min(compacted) } else { swept },
+                uncollected_bytes,
+                released_reserve_bytes,
+                frozen,
+                cache_bytes: task_node.thumbnails().bytes(),
+                received_bytes,
+                written_bytes,
+            })
         });
 
         match reading.await {
-            Ok(Ok((report, reclaimed, uncollected_bytes, frozen, released_bytes))) => {
-                node.disk.released_reserve_bytes.store(released_bytes, Ordering::Relaxed);
-                node.disk.set_frozen(frozen);
-                node.disk.record_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
-                node.disk.set_uncollected_bytes(uncollected_bytes);
+            Ok(Ok(reading)) => {
+                let report = reading.space;
+                node.disk.record_reading(reading, Instant::now());
                 node.disk.set_log_bytes(log.size_bytes());
 
                 if previous_state != Some(report.state) {
@@ -101,6 +122,17 @@ fn uncollected_bytes(node: &Node, state: &dyn StateStore) -> u64 {
     });
     let space = node.disk.space_for_compaction(*node.disk.space.borrow());
     blob_bytes + state.reclaimable_bytes(&space)
+}
+
+/// Returns `Reading::received_bytes`. Blocks on the disk.
+fn received_bytes(node: &Node, state: &dyn StateStore) -> u64 {
+    // On a slow board, the entry can be applied before the blob is complete.
+    let arriving = &node.blobs.inventory.arriving;
+    let mut hashes = arriving.keyless_hashes();
+    hashes.retain(|hash| matches!(replica::state::refers_to(state, hash), Ok(true)));
+    arriving.record_referenced(hashes);
+
+    arriving.received_bytes() + node.blobs.files.uploading_bytes()
 }
 
 /// Logs each change of role or leader once, and counts the changes of leader.

@@ -2,7 +2,7 @@
 
 use node::{
     objects::{IncomingValue, Proposal, write_here},
-    retention::SizeLimit,
+    retention::Admission,
 };
 use replica::{Command, Condition, Metadata, Operation};
 
@@ -17,8 +17,8 @@ async fn direct_upload_outlasts_a_collection_after_its_last_byte() {
     // An election may spoil a round, but every round has the collection.
     wait_for("the upload succeeds", async || {
         let leader = cluster.node(cluster.roles().await.0);
-        let limit = SizeLimit::of(leader, b"picture", None).await.ok()?;
-        let mut incoming = IncomingValue::at_leader(leader, None, limit).ok()?;
+        let admission = Admission::of(leader, b"picture", None).await.ok()?;
+        let mut incoming = IncomingValue::at_leader(leader, None, admission).ok()?;
         incoming.write(picture.clone().into()).await.ok()?;
         let mut received = incoming.finish_with(Some(blake3::hash(&picture).into())).await.ok()?;
 

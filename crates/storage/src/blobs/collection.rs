@@ -59,6 +59,11 @@ impl Blobs {
         BlobHold::new(&self.0, *hash)
     }
 
+    /// Returns whether a [`BlobHold`] protects the blob.
+    pub fn is_held(&self, hash: &BlobHash) -> bool {
+        self.0.held().contains_key(hash)
+    }
+
     /// Blocks until a removal in progress, if any, has ended. So a blob that was referenced before this call,
     /// and is here after it, stays as long as it is referenced.
     pub fn wait_for_removal(&self) {

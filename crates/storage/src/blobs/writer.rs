@@ -168,6 +168,9 @@ impl BlobWriter {
             self.hasher.update(step);
             self.len += step.len() as u64;
             self.store.written_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
+            if self.claim.is_none() {
+                self.store.uploading_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
+            }
             self.unsynced_bytes += step.len() as u64;
 
             if self.unsynced_bytes >= step_bytes {
@@ -275,6 +278,7 @@ impl Drop for BlobWriter {
     fn drop(&mut self) {
         if self.claim.is_none() {
             self.store.running_uploads.fetch_sub(1, Ordering::Relaxed);
+            self.store.uploading_bytes.fetch_sub(self.len, Ordering::Relaxed);
         }
 
         let is_resumable = self.claim.is_some() && self.state == WriterState::Open;

@@ -139,6 +139,10 @@ impl Raft for OldNode {
         unimplemented()
     }
 
+    async fn claim_space(&self, _: Request<v1::ClaimSpaceRequest>) -> Reply<v1::ClaimSpaceResponse> {
+        unimplemented()
+    }
+
     async fn fetch_value(&self, _: Request<v1::FetchValueRequest>) -> Reply<v1::FetchValueResponse> {
         unimplemented()
     }

@@ -2,6 +2,7 @@
 //! whatever happens to the boards meanwhile.
 
 mod eviction;
+mod failed_uploads;
 mod full_disks;
 mod stalled_voter;
 mod working_space;

@@ -390,13 +390,13 @@ async fn videos_that_do_not_fit_together_are_refused_before_their_first_byte() {
     const VIDEO_BYTES: u64 = 8 * MIB;
     let mut site = Site::full_with_low_marks("working-videos").await;
     let leader = site.cluster.settled().await;
-    let endpoint = site.endpoints[leader].clone();
     let pictures_before = site.newest_pictures();
 
     // A refusal needs no byte of the body, so a video without a response has been admitted.
     let mut attempts = JoinSet::new();
     for number in 0..VIDEOS {
         let video = Noise::new(5_000 + number, VIDEO_BYTES).into_bytes();
+        let endpoint = &site.endpoints[number as usize % site.endpoints.len()];
         let mut upload = endpoint.begin_put(&format!("album/{number}"), video, 0).await.unwrap();
         attempts
             .spawn(async move { (timeout(Duration::from_secs(10), upload.response()).await.ok(), upload) });
@@ -406,16 +406,14 @@ async fn videos_that_do_not_fit_together_are_refused_before_their_first_byte() {
         match refusal {
             Some(refusal) => {
                 let text = refusal.unwrap().text();
-                assert!(text.contains("beside the uploads that are running"), "{text}");
+                assert!(text.contains(RESERVED), "{text}");
             }
             None => admitted.push(upload),
         }
     }
     let stored = admitted.len() as u64;
     assert!((2..VIDEOS).contains(&stored), "{stored} videos were admitted");
-    for number in 0..3 {
-        site.put(leader, "album/picture", number, 2 * MIB).await.expect("no video keeps a picture out");
-    }
+    assert!(site.newest_pictures() + SLACK_PICTURES >= pictures_before, "grants evict nothing");
     site.put(leader, "cams/video", 0, VIDEO_BYTES).await.expect("a bucket that evicts is not refused");
     site.cluster.cli(&["delete", "cams/video"], 0);
 

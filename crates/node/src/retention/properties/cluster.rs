@@ -20,14 +20,15 @@ use crate::{
     disk::Disk,
     engine::{EngineStatus, PeerStatus},
     error::too_late,
+    local_blobs::arriving::StoredBlobs,
     retention::{
         choice::Chooser,
         deletion::Choice,
         host::{CapacityRequests, Host, Report, Reports},
         members::with_limits,
         peak::{Peak, SavedPeak},
+        planner::Quota,
         projection::MemberReport,
-        space::Quota,
         task::RetentionTask,
         view::StateView,
     },
@@ -39,10 +40,10 @@ pub struct Cluster<S> {
     pub leader_index: usize,
     /// The outcome of the leader's next deletion.
     pub next_write: WriteOutcome,
-    /// The counter from which the boards measure the incoming data. While it stands still, nothing is evicted
+    /// The counters from which the boards measure the incoming data. While they stand still, nothing is evicted
     /// ahead of need.
-    pub added_blob_bytes: u64,
-    boards: Vec<Board>,
+    pub stored_blobs: StoredBlobs,
+    pub boards: Vec<Board>,
     low_mark_bytes: u64,
     /// The applied index at the last request for a collection.
     collect_index: Index,
@@ -76,6 +77,7 @@ pub struct Pass {
     pub collects: bool,
     /// The boards that were asked to measure their capacity.
     pub to_measure: Vec<NodeId>,
+    pub aborted_uploads: Vec<u64>,
 }
 
 /// Describes a running voter that has all entries and files.
@@ -104,7 +106,7 @@ impl<S: Store> Cluster<S> {
             now: Instant::now(),
             leader_index: 0,
             next_write: WriteOutcome::Done,
-            added_blob_bytes: 0,
+            stored_blobs: StoredBlobs::default(),
             boards: (0..boards).map(|_| Board::boot(SavedPeak::default(), low_mark_bytes)).collect(),
             low_mark_bytes,
             collect_index: 0,
@@ -138,6 +140,7 @@ impl<S: Store> Cluster<S> {
         mut on_deletion: impl FnMut(&S, &Choice, u64),
     ) -> Pass {
         self.now += pause;
+        self.boards.iter().for_each(|board| board.disk.allowance.record_reading());
         let leader = self.leader_index;
         let mut host = SimulatedHost {
             status: Arc::new(self.status(members)),
@@ -168,7 +171,7 @@ impl<S: Store> Cluster<S> {
         let mut membership = Membership::default();
         let mut peers = Vec::new();
         for (id, member) in (0..).map(NodeId).zip(members) {
-            let member = member.unwrap_or_default();
+            let member = member.clone().unwrap_or_default();
             if member.is_learner {
                 let dead_voter = NodeId(id.0 + members.len() as u64);
                 membership.voters.insert(dead_voter);
@@ -193,7 +196,7 @@ impl<S: Store> Cluster<S> {
         EngineStatus {
             membership,
             peers,
-            refusing: members[self.leader_index].unwrap().leader_refuses_data,
+            refusing: members[self.leader_index].as_ref().unwrap().leader_refuses_data,
             collect: Some(self.collect_index),
             id: NodeId(0),
             role: RoleName::Follower,
@@ -252,7 +255,9 @@ impl<S: Store> SimulatedHost<'_, S> {
     }
 
     fn report(&self, index: usize) -> Option<Report> {
-        Some(with_limits(self.members.get(index)?.as_ref()?.space, &self.cluster.boards[index].disk))
+        let space = self.members.get(index)?.as_ref()?.space.clone();
+        let disk = &self.cluster.boards[index].disk;
+        Some(with_limits(Report { claims: disk.grants.own_claims(), ..space }, disk))
     }
 }
 
@@ -327,6 +332,12 @@ impl<S: Store> Host for SimulatedHost<'_, S> {
         if outcome == WriteOutcome::Done { Ok(()) } else { Err(too_late()) }
     }
 
+    async fn abort_upload(&mut self, upload: u64) -> Result<(), Error> {
+        self.cluster.store.abort_upload(upload);
+        self.pass.aborted_uploads.push(upload);
+        Ok(())
+    }
+
     fn notify_replica(&mut self, input: Input) {
         if matches!(input, Input::CollectSoon) {
             self.pass.collects = true;
@@ -338,8 +349,8 @@ impl<S: Store> Host for SimulatedHost<'_, S> {
         &self.cluster.boards[self.index].disk
     }
 
-    fn added_blob_bytes(&self) -> u64 {
-        self.cluster.added_blob_bytes
+    fn stored_blobs(&self) -> StoredBlobs {
+        self.cluster.stored_blobs
     }
 
     fn logged_bytes(&self) -> u64 {

@@ -19,11 +19,8 @@ use super::{
     random::Random,
     stores::{RealStore, Store},
 };
-use crate::retention::{
-    deletion::ENTRY_BYTES,
-    host::Report,
-    planted::{Bug, PLANTED},
-};
+use crate::disk::planted::{Bug, PLANTED};
+use crate::retention::{deletion::ENTRY_BYTES, host::Report};
 
 const SEEDS: u64 = 24;
 const STEPS: u64 = 250;
@@ -206,9 +203,7 @@ impl World {
             let would_fit = name.starts_with("cams/") && self.model.clone().put(name, SLACK_BYTES);
             return if would_fit { Err(Violation::CameraRefused) } else { Ok(false) };
         }
-        if !self.cluster.leader().disk.allowance.admits(&store, self.cluster.now.into_std())
-            || !self.model.put(name, size)
-        {
+        if !self.cluster.leader().disk.allowance.admits(&store) || !self.model.put(name, size) {
             return Ok(false);
         }
 
@@ -221,13 +216,7 @@ impl World {
     /// Copies a file in both stores. Returns false instead if the copy would take the cameras' working space.
     fn copy(&mut self, from: &str, head: &Head, to: &str) -> bool {
         let allowance = &self.cluster.leader().disk.allowance;
-        if !allowance.admits_copy(
-            from.as_bytes(),
-            to.as_bytes(),
-            head.meta.size,
-            true,
-            self.cluster.now.into_std(),
-        ) {
+        if !allowance.admits_copy(from.as_bytes(), to.as_bytes(), head.meta.size, true) {
             return false;
         }
 

@@ -12,12 +12,8 @@ use super::{
     cluster::{Cluster, WriteOutcome, voter},
     stores::{RealStore, Store},
 };
-use crate::retention::{
-    host::Report,
-    order::SKIPPED_MAX,
-    planted::{Bug, PLANTED},
-    space::margin,
-};
+use crate::disk::planted::{Bug, PLANTED};
+use crate::retention::{host::Report, order::SKIPPED_MAX, planner::margin};
 
 const PICTURES: u64 = 100;
 const FILE_BYTES: u64 = 100_000;
@@ -32,7 +28,7 @@ impl Cluster<RealStore> {
         let metadata = Metadata::written(self.store.wall_time);
         let condition = Condition::Always;
         self.store.apply(Operation::Store { key, value, condition, metadata, in_bucket: true });
-        self.added_blob_bytes += FILE_BYTES;
+        self.stored_blobs.picture_bytes += FILE_BYTES;
     }
 
     /// Runs passes, before each of which every disk has reclaimed all deletions and has this spare space.
@@ -40,7 +36,7 @@ impl Cluster<RealStore> {
         for _ in 0..passes {
             let reclaimed_index = self.store.applied();
             let space = Report { spare_bytes: spare_bytes as i64, reclaimed_index, ..Report::default() };
-            self.run_pass(Duration::from_secs(1), &[voter(space); 3], |_, _, _| {});
+            self.run_pass(Duration::from_secs(1), &vec![voter(space); 3], |_, _, _| {});
         }
     }
 

@@ -15,12 +15,8 @@ use super::{
     random::Random,
     stores::{Files, ListEntry, PictureList},
 };
-use crate::retention::{
-    members::REPORT_LIFETIME,
-    planted::{Bug, PLANTED},
-    projection::MemberReport,
-    space::margin,
-};
+use crate::disk::planted::{Bug, PLANTED};
+use crate::retention::{members::REPORT_LIFETIME, planner::margin, projection::MemberReport};
 
 const SEEDS: u64 = 60;
 const CARD_BYTES: i64 = 1_000_000;

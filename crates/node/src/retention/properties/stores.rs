@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft::{Entry, Index, LogId, Payload, Term};
 use replica::{
     Command, Operation, Origin, WallTime,
-    state::{self, Bucket, BucketChange, BucketRules, BucketUsage, Outcome, WhenFull},
+    state::{self, Bucket, BucketChange, BucketRules, BucketUsage, Outcome, UploadChange, WhenFull},
 };
 use storage::{MemState, Scan, StateStore};
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ use crate::{
         account::{Account, StoredBytes},
         choice::Chooser,
         deletion::Choice,
-        space::Quota,
+        planner::Quota,
         view::StateView,
     },
 };
@@ -27,6 +27,9 @@ pub trait Store {
     fn view(&mut self) -> StateView;
     fn choose(&self, chooser: &mut Chooser, view: &StateView, quota: Quota) -> Option<Choice>;
     fn write(&mut self, change: BucketChange);
+    fn abort_upload(&mut self, _: u64) {
+        unreachable!("this store has no multipart uploads");
+    }
     /// Drops everything that a node keeps only in memory.
     fn restart(&mut self) {}
 }
@@ -91,7 +94,9 @@ impl Store for RealStore {
 
     fn view(&mut self) -> StateView {
         if self.view.applied != self.applied() || self.view.is_estimate {
-            self.view = StateView::read(&self.state, &mut self.account, &self.dirty_shards).unwrap();
+            self.view =
+                StateView::read(&self.state, &mut self.account, &mut Default::default(), &self.dirty_shards)
+                    .unwrap();
         }
         self.view.clone()
     }
@@ -102,6 +107,10 @@ impl Store for RealStore {
 
     fn write(&mut self, change: BucketChange) {
         self.apply(Operation::Bucket(change));
+    }
+
+    fn abort_upload(&mut self, upload: u64) {
+        self.apply(Operation::Upload(UploadChange::Abort { upload }));
     }
 
     fn restart(&mut self) {

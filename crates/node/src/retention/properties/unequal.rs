@@ -16,12 +16,12 @@ use super::{
     random::Random,
     stores::{Files, PictureList, Store},
 };
+use crate::disk::planted::{Bug, PLANTED};
 use crate::retention::{
     fit::DiskFit,
     members::REPORT_LIFETIME,
-    planted::{Bug, PLANTED},
+    planner::{margin, working_bytes},
     projection::MemberReport,
-    space::{margin, working_bytes},
 };
 
 const SEEDS: u64 = 200;

@@ -90,6 +90,7 @@ impl Boards {
             quorum: 2,
             rate,
             recent_bytes: rate * self.second.min(60),
+            granted_ahead_bytes: 0,
             low_mark_bytes,
         };
 
@@ -110,6 +111,7 @@ fn files(file_bytes: u64) -> StoredBytes {
 /// Returns the load of buckets that are at their peak, and receive no data.
 fn idle(held_bytes: u64) -> Load {
     Load {
+        granted_ahead_bytes: 0,
         held: files(held_bytes),
         is_estimate: false,
         protected_bytes: held_bytes / 2,

@@ -19,7 +19,8 @@
 //!   file is evicted whole, and the space that it frees below that limit stays reserved for them;
 //! - other buckets are refused while the evicting ones still have their working space, as free space or as
 //!   values to evict;
-//! - a burst evicts no more ahead of need than a few times its own size;
+//! - a burst evicts no more ahead of need than a few times its own size, and a granted upload no more than it has
+//!   written, and than it has yet to write;
 //! - nothing is evicted for a disk that does not count (`fit`), or if a quorum would still refuse data
 //!   afterwards.
 
@@ -31,8 +32,11 @@ use tokio::time::Instant;
 use super::{
     account::StoredBytes,
     fit::{self, CandidateDisk, Classification, DiskFit, DiskRole, Occupancy, SpareMinimum},
-    planted::{Bug, is_planted},
     reclaims::Reclaims,
+};
+use crate::disk::{
+    planted::{Bug, is_planted},
+    room::Pictures,
 };
 
 /// The margin is half of the low mark, but no more than this.
@@ -84,6 +88,8 @@ pub struct MemberDisk {
     pub uncollected_bytes: u64,
     /// The free space that the member will take back for its reserve.
     pub released_reserve_bytes: u64,
+    /// What to add to `spare_bytes` to get the space as if no upload were running.
+    pub arriving_bytes: i64,
     pub role: DiskRole,
     /// Whether the disk belongs to a voter that applies no deletions until it has fetched a snapshot.
     pub awaits_snapshot: bool,
@@ -122,6 +128,8 @@ pub struct Load {
     pub rate: u64,
     /// The bytes that arrived in the last minute.
     pub recent_bytes: u64,
+    /// The granted bytes that are about to arrive, and for which space is made in advance.
+    pub granted_ahead_bytes: u64,
     /// The leader's low mark.
     pub low_mark_bytes: u64,
 }
@@ -142,8 +150,10 @@ pub struct EvictionTarget {
     pub urgent_bytes: u64,
     /// The bytes that the fullest disk can take before eviction starts.
     pub headroom_bytes: i64,
-    /// The bytes by which other buckets may still grow.
+    /// The bytes by which other buckets may grow, as if no upload were running.
     pub allowance_bytes: i64,
+    /// The part of `allowance_bytes` that is free without an eviction, now or for the next portion.
+    pub free_bytes: i64,
 }
 
 /// The bounds for the next deletion for disk space.
@@ -201,6 +211,27 @@ impl Load {
     pub fn allowance_bytes(&self, spare_bytes: i64) -> i64 {
         let available = spare_bytes.saturating_add_unsigned(self.held.total_bytes());
         available.saturating_sub_unsigned(self.protected_bytes + working_bytes(self.low_mark_bytes))
+    }
+
+    /// Describes the space of the evicting buckets for the ledger of uploads.
+    pub fn pictures(&self, target: &EvictionTarget) -> Pictures {
+        let spare_bytes = target.allowance_bytes.saturating_sub(self.allowance_bytes(0));
+        let kept_free_bytes = margin(self.low_mark_bytes) + self.low_mark_bytes / PORTION_MIN_DIVISOR;
+        let peak_bytes = if is_planted(Bug::BudgetFollowsEviction) {
+            self.held.file_bytes
+        } else {
+            2 * self.protected_bytes
+        };
+
+        Pictures {
+            capacity_bytes: spare_bytes
+                .saturating_add_unsigned(self.held.file_bytes)
+                .saturating_sub_unsigned(kept_free_bytes),
+            free_bytes: target.free_bytes,
+            peak_bytes,
+            protected_bytes: self.protected_bytes,
+            working_bytes: working_bytes(self.low_mark_bytes),
+        }
     }
 }
 
@@ -350,10 +381,11 @@ impl EvictionPlanner {
             // Evicting would not help, so only report the space that is left.
             let voters = disks.iter().filter(|disk| disk.role == DiskRole::Voter);
             let spare_bytes = voters.clone().map(|disk| self.projected_spare(disk, load)).min();
-            let lasting_bytes = voters.map(|disk| self.lasting_spare(disk, load)).min();
+            let lasting_bytes = voters.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or(0);
             return EvictionTarget {
                 headroom_bytes: spare_bytes.unwrap_or(0),
-                allowance_bytes: load.allowance_bytes(lasting_bytes.unwrap_or(0)),
+                allowance_bytes: load.allowance_bytes(lasting_bytes),
+                free_bytes: self.free_bytes(load, lasting_bytes),
                 ..EvictionTarget::default()
             };
         }
@@ -382,8 +414,8 @@ impl EvictionPlanner {
         let is_collection_awaited = self.take_collection_for_missed(&counted, now);
         let collect = is_collection_awaited || (has_garbage && (spare < threshold || is_worth_collecting));
 
-        let lasting_spare = counted.iter().map(|disk| self.lasting_spare(disk, load));
-        let spare_for_others = lasting_spare.fold(self.spare_for_others(disks, &fits, load), i64::min);
+        let lasting_bytes = counted.iter().map(|disk| self.lasting_spare(disk, load));
+        let lasting_bytes = lasting_bytes.fold(self.spare_of_lagging(disks, &fits, load), i64::min);
 
         EvictionTarget {
             bytes,
@@ -393,8 +425,27 @@ impl EvictionPlanner {
             urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR)
                 .saturating_sub_signed(projected_spare),
             headroom_bytes: projected_spare.saturating_sub(threshold),
-            allowance_bytes: load.allowance_bytes(spare_for_others),
+            allowance_bytes: load.allowance_bytes(lasting_bytes),
+            free_bytes: self.free_bytes(load, lasting_bytes),
         }
+    }
+
+    /// Returns only the space that is left on this disk, for a board that has to do without the leader's plan.
+    pub fn estimate(&self, disk: &MemberDisk, load: Load) -> EvictionTarget {
+        let lasting_bytes = self.lasting_spare(disk, load);
+        EvictionTarget {
+            allowance_bytes: load.allowance_bytes(lasting_bytes),
+            free_bytes: self.free_bytes(load, lasting_bytes),
+            ..EvictionTarget::default()
+        }
+    }
+
+    /// Returns how much of `spare_bytes` is more than eviction frees in the normal course of things. If an upload
+    /// could take the portions too, it would evict one after the other.
+    fn free_bytes(&self, load: Load, spare_bytes: i64) -> i64 {
+        let (threshold, portion) =
+            self.threshold_and_portion(Load { granted_ahead_bytes: 0, ..load }, spare_bytes);
+        spare_bytes.saturating_sub(threshold).saturating_sub_unsigned(portion)
     }
 
     /// Returns the least spare space among the voters with a large or unmeasured backlog that may come to
@@ -402,7 +453,7 @@ impl EvictionPlanner {
     ///
     /// Other buckets must not outgrow a voter that falls behind their uploads. Otherwise the pictures that
     /// were evicted for it until then would be lost for nothing.
-    fn spare_for_others(&self, disks: &[MemberDisk], fits: &[DiskFit], load: Load) -> i64 {
+    fn spare_of_lagging(&self, disks: &[MemberDisk], fits: &[DiskFit], load: Load) -> i64 {
         let voters = disks.iter().zip(fits).filter(|(disk, _)| disk.role == DiskRole::Voter);
         let will_count = |disk: &MemberDisk, fit| {
             fit == DiskFit::Counts || (fit == DiskFit::Waiting && disk.awaits_snapshot)
@@ -412,7 +463,7 @@ impl EvictionPlanner {
             Backlog::Measured(complete) if will_count(disk, *fit) => Some(&**complete),
             _ => None,
         });
-        lagging.map(|disk| self.projected_spare(disk, load)).min().unwrap_or(i64::MAX)
+        lagging.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or(i64::MAX)
     }
 
     /// Lowers a partly met `target` to the amount that a smaller `load` calls for.
@@ -430,7 +481,9 @@ impl EvictionPlanner {
         let expected_bytes =
             load.rate.saturating_mul(reaction_s).min(load.recent_bytes.saturating_mul(BURST_FACTOR));
         let available = load.held.total_bytes().saturating_add(u64::try_from(projected_spare).unwrap_or(0));
-        let threshold = margin(load.low_mark_bytes).saturating_add(expected_bytes).min(available / 2);
+        let threshold = margin(load.low_mark_bytes)
+            .saturating_add(expected_bytes + load.granted_ahead_bytes)
+            .min(available / 2);
 
         let portion = load.rate.saturating_mul(CYCLES_PER_PORTION * cycle_s).min(load.recent_bytes);
         let portion = portion.max(load.low_mark_bytes / PORTION_MIN_DIVISOR);
@@ -447,10 +500,14 @@ impl EvictionPlanner {
         }
     }
 
-    /// Like [`Self::projected_spare`], but with the disk's reserve restored. If other buckets took the space of
-    /// a released reserve, restoring it would use up the working space.
+    /// Like [`Self::projected_spare`], but as if no upload were running, and with the disk's reserve restored. If
+    /// other buckets took the space of a released reserve, restoring it would use up the working space.
     fn lasting_spare(&self, disk: &MemberDisk, load: Load) -> i64 {
-        self.projected_spare(disk, load).saturating_sub_unsigned(disk.released_reserve_bytes)
+        let reserve_bytes =
+            if is_planted(Bug::ReleasedReserveIsFree) { 0 } else { disk.released_reserve_bytes };
+        self.projected_spare(disk, load)
+            .saturating_add(disk.arriving_bytes)
+            .saturating_sub_unsigned(reserve_bytes)
     }
 
     /// Like [`Self::projected_spare`], but without the deletions that only this disk has missed.

@@ -1,4 +1,4 @@
-//! Deliberate bugs, which prove that the property tests would find them. Only tests can plant one.
+//! Deliberate bugs, which prove that the property tests of `retention` would find them. Only tests can plant one.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
@@ -48,6 +48,22 @@ pub enum Bug {
     TargetNotLowered,
     /// The chooser stays past the trash entries that a failed write did not purge.
     ChooserKeptAfterFailure,
+    /// Uploads of unknown size may evict as much as others.
+    NoBudget,
+    /// The budget is a tenth of the pictures that are left, so each failed attempt takes another tenth.
+    BudgetFollowsEviction,
+    /// A new leader does not learn the claims of the other boards.
+    ClaimsNotReported,
+    /// The bytes of running uploads count on the disks, and again with their grants.
+    RunningCountsTwice,
+    /// The bytes of an upload count as incoming data when they are written, whatever becomes of it.
+    #[cfg(test)]
+    DroppedBytesAreInflow,
+    /// A blob that got no key is not reported as garbage.
+    #[cfg(test)]
+    RefusedBlobsUncounted,
+    /// Other buckets may take the space of a released reserve.
+    ReleasedReserveIsFree,
 }
 
 #[cfg(test)]
