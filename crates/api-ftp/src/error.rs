@@ -86,9 +86,29 @@ impl From<Error> for FtpError {
             Error::BucketNotEmpty => 550,
             Error::BucketFull | Error::TooLarge(_) => 552,
             Error::BucketName(_) => 553,
-            Error::Node(error) if matches!(error.reason(), Reason::NoRoom | Reason::RoomInUse) => 452,
+            // These messages name no node and no file, and say what to do.
+            Error::Node(error) if error.is_space_reserved() => {
+                return FtpError { code: 452, why: error.to_string().into(), reply: None };
+            }
+            Error::Node(error) if error.reason() == Reason::NoRoom => 452,
             _ => 451,
         };
         FtpError::new(code, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::error::{not_executed, over_budget};
+
+    use super::*;
+
+    #[test]
+    fn only_refusals_that_name_no_board_reach_the_client() {
+        let advice = FtpError::from(Error::Node(over_budget()));
+        assert!(advice.code == 452 && advice.reply.is_none() && advice.why.contains("rusty-kv upload"));
+
+        let full_board = FtpError::from(Error::Node(not_executed(Reason::NoRoom, "pi2 is full")));
+        assert_eq!((full_board.code, full_board.reply), (452, Some("Insufficient storage space")));
     }
 }

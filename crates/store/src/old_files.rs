@@ -13,7 +13,7 @@ use node::{
 };
 use replica::{
     Key, Metadata, WallTime,
-    state::{self, Bucket, WhenFull},
+    state::{self, Bucket, Upload as Multipart, WhenFull},
 };
 
 use crate::{error::Result, handle::Handle, keys::bucket_of, principal::Access, view::View};
@@ -30,11 +30,27 @@ impl Handle {
     /// Returns whether a file with this metadata is older than the oldest file of its bucket, and could be stored
     /// only by evicting. Such an upload is to be refused before its body. `size` is `None` if it is unknown.
     pub async fn would_evict_newer(&self, key: &Key, size: Option<u64>, metadata: &Metadata) -> Result<bool> {
+        let are_disks_full = !has_headroom_for(self.node(), size.unwrap_or(0));
+        self.judge_age(key, size, metadata, are_disks_full).await
+    }
+
+    /// Like [`Handle::would_evict_newer`], for a multipart upload whose `size` is known at last. Its parts are on the
+    /// disks already, so only the bucket's maximum size can still cost a file.
+    pub async fn would_displace_newer(&self, upload: &Multipart, size: u64) -> Result<bool> {
+        self.judge_age(&upload.key, Some(size), &upload.metadata, false).await
+    }
+
+    async fn judge_age(
+        &self,
+        key: &Key,
+        size: Option<u64>,
+        metadata: &Metadata,
+        are_disks_full: bool,
+    ) -> Result<bool> {
         self.principal().check(Access::Add, key.as_bytes())?;
         let Some(stated_ms) = credible_mtime_ms(metadata) else { return Ok(false) };
 
         let file = NewFile { key: key.clone(), size, stated_ms };
-        let are_disks_full = !has_headroom_for(self.node(), size.unwrap_or(0));
         self.view(move |view| file.would_evict_newer(view, are_disks_full, now())).await
     }
 }

@@ -23,7 +23,7 @@ use super::{
     checksums::ChecksumVerifier,
     conditions::{Precondition, listed_etag},
     endpoint::Endpoint,
-    errors::conflict,
+    errors::{conflict, older_than_bucket},
     keys::object_key,
     objects::TRIES_MAX,
 };
@@ -104,6 +104,10 @@ impl Completion {
             let size: u64 = parts.iter().map(|part| part.size).sum();
             if self.expected_size.is_some_and(|expected| expected as u64 != size) {
                 return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
+            }
+
+            if self.store.would_displace_newer(&upload, size).await.map_err(to_s3)? {
+                return Err(older_than_bucket());
             }
 
             let condition = self.precondition.condition(&self.store, &self.bucket, &self.key).await?;

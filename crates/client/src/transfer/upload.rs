@@ -173,6 +173,6 @@ async fn rewind(reader: &mut ChunkReader, last_error: &str) -> Result<(), Error>
 
     let message =
         format!("the upload was not executed ({last_error}), and its input cannot be read a second time");
-    let next = "run the command again, or upload from a file, which is retried by itself";
+    let next = "upload from a file, which announces its size and is retried by itself; or remove that cause, and run the command again";
     Err(Error::new(Kind::NotExecuted, message, next))
 }

@@ -133,14 +133,16 @@ impl DiskReports {
         })
     }
 
-    /// Returns how much more the leader's disk can take than a quorum of the voters that have reported.
+    /// Returns how much more the leader's disk can take than a quorum of the voters. One that has not reported
+    /// may only be slow, so it counts as having room.
     pub fn lead_over_quorum(&self, own_report: &Report, membership: &Membership) -> i64 {
-        let voters =
+        let reports =
             self.reports.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, (_, report))| report);
-        let mut rooms = Vec::from_iter(voters.chain([own_report]).map(room_without_deleting));
+        let mut rooms = Vec::from_iter(reports.chain([own_report]).map(room_without_deleting));
         rooms.sort_unstable();
 
-        let quorum_bytes = rooms[rooms.len().saturating_sub(membership.voters.len() / 2 + 1)];
+        let dispensable_voters = membership.voters.len().saturating_sub(1) / 2;
+        let quorum_bytes = rooms[dispensable_voters.min(rooms.len() - 1)];
         room_without_deleting(own_report).saturating_sub(quorum_bytes)
     }
 

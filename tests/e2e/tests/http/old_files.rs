@@ -25,6 +25,11 @@ async fn old_files_do_not_evict_newer_ones() {
     let old_s = now_s - 30 * DAY_S;
 
     send(put("first", now_s - 2 * DAY_S)).await.expect("200");
+    let in_parts = send(dated("POST", "old-in-parts", old_s).query("uploads", "")).await.text();
+    let upload_id = in_parts.split("UploadId>").nth(1).unwrap().trim_end_matches("</");
+    let part =
+        endpoint.request("PUT", "cams/old-in-parts").query("uploadId", upload_id).query("partNumber", "1");
+    let etag = send(part.body(vec![0; PICTURE_BYTES])).await.header("etag").unwrap().to_owned();
     send(put("old-with-room", old_s)).await.expect("200");
 
     // Nothing is refused until the leader has indexed the new bucket.
@@ -35,6 +40,11 @@ async fn old_files_do_not_evict_newer_ones() {
     };
     timeout(Duration::from_secs(20), multipart_is_refused).await.unwrap();
     send(put("old", old_s)).await.expect("409 OlderThanBucket");
+    let parts = format!(
+        "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part></CompleteMultipartUpload>"
+    );
+    let complete = endpoint.request("POST", "cams/old-in-parts").query("uploadId", upload_id).body(parts);
+    assert!(send(complete).await.text().contains("OlderThanBucket"));
 
     send(dated("POST", "yesterday", now_s - DAY_S).query("uploads", "")).await.expect("200");
     send(dated("PUT", "copy", old_s).header("x-amz-copy-source", "cams/old-with-room")).await.expect("200");
