@@ -8,6 +8,8 @@ pub enum Exit {
     Done,
     /// The key is absent, or a condition is false.
     No,
+    /// The user has declined a question. It has the code of `No`, but `rm -f` does not turn it into a success.
+    Declined,
     Usage,
     /// The request had no effect, so it is safe to retry.
     NotExecuted,
@@ -35,7 +37,7 @@ impl Exit {
     pub fn code(self) -> u8 {
         match self {
             Exit::Done => 0,
-            Exit::No => 1,
+            Exit::No | Exit::Declined => 1,
             Exit::Usage => 2,
             Exit::NotExecuted => 3,
             Exit::Unknown => 4,

@@ -81,9 +81,10 @@
 //! absent if there is no such key), `absent` (the key to delete did not exist) or, from `sync`, `deleted`.
 //!
 //! An error is one line on stderr: `{"error": {"kind", "reason", "message", "next"}}`. `kind` is `absent` (no
-//! such key, exit code 1), `condition_false` (1), `too_old` (1; `begin_after` is the revision to begin at),
-//! `usage` (2), `not_executed` (3), `unknown` (4), `rejected` (5), `verification` (6) or `file` (7). `reason` is
-//! the name that the protocol gives it (`proto/rustykv/v1/error.proto`), and is absent if no node gave one.
+//! such key, exit code 1), `condition_false` (1), `declined` (1), `too_old` (1; `begin_after` is the revision
+//! to begin at), `usage` (2), `not_executed` (3), `unknown` (4), `rejected` (5), `verification` (6) or `file` (7).
+//! `reason` is the name that the protocol gives it (`proto/rustykv/v1/error.proto`), and is absent if no node
+//! gave one.
 
 mod access;
 mod alerts;

@@ -84,7 +84,7 @@ impl ChangedKeys {
 
     /// Asks the user whether these keys may be replaced for good. Returns true without asking if there are
     /// none.
-    pub async fn confirm(&self, console: &Console) -> Result<bool, Error> {
+    pub async fn confirm(&self) -> Result<bool, Error> {
         if self.count == 0 {
             return Ok(true);
         }
@@ -93,11 +93,7 @@ impl ChangedKeys {
             "this replaces {}\n  there is no trash, so it cannot be undone; --no-clobber keeps existing files\ncontinue?",
             self.summary()
         );
-        let is_confirmed = ask_yes_no(&question).await?;
-        if !is_confirmed {
-            console.message("nothing was changed");
-        }
-        Ok(is_confirmed)
+        ask_yes_no(&question).await
     }
 
     /// Prints which keys were replaced, if any, and how to get their old contents back.

@@ -138,11 +138,11 @@ fn rules_are_set_one_by_one_and_nobody_loses_objects_unasked() {
 #[test]
 fn bucket_create_asks_before_it_creates() {
     let (user, node) = (User::new("rules-declined"), Fake::start());
-    let answer = |typed| user.terminal(&node.addr, "bucket create cams --keep 6m", typed, 0);
-    let shown = answer("n\n");
+    let answer = |typed, code| user.terminal(&node.addr, "bucket create cams --keep 6m", typed, code);
+    let shown = answer("n\n", 1);
     assert!(shown.contains("not months") && shown.contains("nothing was changed"), "{shown}");
     assert!(node.state.objects.lock().unwrap().buckets.is_empty());
-    answer("y\n");
+    answer("YES\n", 0);
     assert_eq!(node.state.objects.lock().unwrap().buckets["cams"].keep_s, 360);
 
     node.state.objects.lock().unwrap().buckets.clear();

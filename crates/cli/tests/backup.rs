@@ -371,7 +371,7 @@ fn restore_to_a_folder_writes_only_intact_files_and_keeps_others() {
 
     fs::write(user.home.join("out/a/small"), "newer").unwrap();
     assert!(export(&["out", "--prefix", "a/"], 1).contains("1 unchanged; 1 kept"));
-    user.terminal("127.0.0.1:1", "restore b --to out --overwrite", "n\n", 0);
+    user.terminal("127.0.0.1:1", "restore b --to out --overwrite", "n\n", 1);
     assert_eq!(read("out/a/small"), b"newer");
     export(&["out", "--prefix", "a/", "--overwrite"], 0);
     assert_eq!(read("out/a/small"), b"small");
@@ -397,7 +397,7 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
     assert!(!restore("", "").contains("continue?"), "nothing differs");
 
     write(b"new");
-    let said = restore("--prefix photos/rome", "n\n");
+    let said = user.terminal(&node.addr, "restore b --overwrite --prefix photos/rome", "n\n", 1);
     assert!(
         said.contains("photos/rome-edited/ (1 file)") && said.contains("photos/rome/ (12 files)"),
         "{said}"

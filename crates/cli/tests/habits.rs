@@ -39,10 +39,11 @@ fn rm_r_asks_and_spares_similar_names() {
     run_piped(&user, &node, "rm -rf cam --yes", 0);
     run_piped(&user, &node, "rm -r cams a --older-than 1y --yes", 0);
 
-    let asked = user.terminal(&node.addr, "rm -rf cams", "n\n", 0);
+    let asked = user.terminal(&node.addr, "rm -rf cams", "n\n", 1);
     assert!(asked.contains("4 keys begin with \"cams/\"; delete them?"), "{asked}");
     assert_eq!(keys(&node), TREE);
 
+    user.terminal(&node.addr, "rm -rf cams missing", "n\n", 1);
     user.terminal(&node.addr, "rm -r cams", "y\n", 0);
     assert_eq!(keys(&node), ["a", "cams2/1"]);
     run_piped(&user, &node, "rm -R a cams2/ --yes", 0);

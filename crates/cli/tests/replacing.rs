@@ -112,10 +112,10 @@ fn a_terminal_asks_only_where_there_is_no_trash() {
     for words in ASKING_COMMANDS {
         let scene = Scene::new(0);
         let before = scene.revisions();
-        let shown = scene.user.terminal(&scene.node.addr, words, "n\n", 0);
+        let shown = scene.user.terminal(&scene.node.addr, words, "n\n", 1);
         assert!(shown.contains("this replaces 1 file") && scene.revisions() == before, "{words}: {shown}");
 
-        for (trash_s, option, typed) in [(0, "", "y\n"), (0, "--yes", ""), (60, "", "")] {
+        for (trash_s, option, typed) in [(0, "", "y\n"), (0, "", "Yes\n"), (0, "--yes", ""), (60, "", "")] {
             let scene = Scene::new(trash_s);
             let shown = scene.user.terminal(&scene.node.addr, &format!("{words} {option}"), typed, 0);
             assert_eq!(shown.contains("[y/N]"), !typed.is_empty(), "{words}: {shown}");

@@ -111,8 +111,7 @@ async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) ->
     let question = format!("{EFFECT}; continue?");
     let what = format!("{EFFECT}, and");
     if !is_confirmed && !confirm(&question, &what, "add --yes to confirm").await? {
-        console.message("nothing was changed");
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was changed"));
     }
 
     let rotate = async || client.rotate_http_authority(client.http_authority().await?).await;

@@ -190,9 +190,9 @@ async fn copy_single(
         && let Some(old) = &target.old
         && must_ask(client, to).await?
         && differ(client, &source, old).await
-        && !target.changes().confirm(console).await?
+        && !target.changes().confirm().await?
     {
-        return Ok(Some(Exit::Done));
+        return Ok(Some(console.declined("nothing was changed")));
     }
 
     let outcome = copy_key(client, &source, to, target.old.as_ref(), options).await?;
@@ -244,9 +244,9 @@ async fn copy_prefix(
     }
     if options.may_ask
         && must_ask(&client, to).await?
-        && !would_replace(&client, from, to).await?.confirm(console).await?
+        && !would_replace(&client, from, to).await?.confirm().await?
     {
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was changed"));
     }
 
     let mut tasks = JoinSet::new();

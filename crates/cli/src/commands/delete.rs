@@ -163,7 +163,7 @@ async fn delete_folders(
             delete_file(&client, &resolve_unambiguous_key(&client, name.clone()).await?, mode, console)
                 .await?
         };
-        if name_exit != Exit::Done {
+        if name_exit != Exit::Done && exit != Exit::Declined {
             exit = name_exit;
         }
     }
@@ -268,8 +268,7 @@ async fn delete_selected(
         && mode == DeleteMode::Ask
         && !ask_yes_no(&format!("{question}; delete {}?", if count == 1 { "it" } else { "them" })).await?
     {
-        console.message("nothing was deleted");
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was deleted"));
     }
 
     let mut tally = DeleteTally::default();

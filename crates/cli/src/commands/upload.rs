@@ -209,9 +209,9 @@ async fn upload_many(
     let is_only_new = args.condition.if_absent;
     if !(is_only_new || args.yes || args.dry_run)
         && before_bar(console, must_ask(&client, &prefix)).await?
-        && !would_replace(&client, &prefix, walk()?, console).await?.confirm(console).await?
+        && !would_replace(&client, &prefix, walk()?, console).await?.confirm().await?
     {
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was changed"));
     }
 
     let bar = FilesBar::new(console, stall_notice::CLUSTER);

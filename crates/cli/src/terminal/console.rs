@@ -150,6 +150,13 @@ impl Console {
         Exit::No
     }
 
+    /// Reports that the user has declined a question, and returns a failure, so that `upload ... && rm ...`
+    /// stops. `outcome` says what has happened, such as "nothing was changed".
+    pub fn declined(&self, outcome: &str) -> Exit {
+        self.no("declined", outcome);
+        Exit::Declined
+    }
+
     /// Prints an error and its advice, and returns its exit code. Prints nothing for `Kind::OutputClosed`.
     pub fn fail(&self, error: &Error) -> Exit {
         let exit = Exit::from(error.kind);

@@ -13,11 +13,12 @@ pub fn replace_cluster(label: String) -> Option<String> {
     CLUSTER.lock().unwrap().replace(label)
 }
 
-/// Asks a question, and returns true for `y`, `Y` or `yes`. Any other answer means no.
+/// Asks a question, and returns true for `y` or `yes`, in upper or lower case. Any other answer means no, and
+/// the command must then end with `Console::declined`.
 pub async fn ask_yes_no(question: &str) -> Result<bool, Error> {
     let place = CLUSTER.lock().unwrap().as_ref().map(|cluster| format!("in {cluster}: ")).unwrap_or_default();
     let answer = ask_for_line(&format!("{place}{question} [y/N]")).await?;
-    Ok(matches!(answer.as_str(), "y" | "Y" | "yes"))
+    Ok(matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Asks as `ask_yes_no` does, if stdin is a terminal. Otherwise fails with a usage error whose message begins

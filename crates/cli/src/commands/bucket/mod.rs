@@ -51,13 +51,13 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
 
     // All questions come first, so that "no" or Ctrl+C leaves no bucket without its rules.
     if !confirm_trash(&client, &args).await? {
-        return Ok(report_unchanged(console));
+        return Ok(console.declined("nothing was changed"));
     }
     let mut rules = None;
     if args.has_rules() {
         rules = confirm_rules(&client, &client.list_buckets().await?, &args).await?;
         if rules.is_none() {
-            return Ok(report_unchanged(console));
+            return Ok(console.declined("nothing was changed"));
         }
     }
 
@@ -156,7 +156,7 @@ async fn set(
     }
 
     if !confirm_trash(&client, &args).await? {
-        return Ok(report_unchanged(console));
+        return Ok(console.declined("nothing was changed"));
     }
 
     // Set the trash first, so that it receives the objects that the new rules delete.
@@ -164,8 +164,8 @@ async fn set(
     if args.has_rules() {
         match confirm_rules(&client, &buckets, &args).await? {
             Some(rules) => has_changed |= client.set_bucket(name, rules).await?,
-            None if has_changed => console.message("only the trash was changed"),
-            None => return Ok(report_unchanged(console)),
+            None if has_changed => return Ok(console.declined("only the trash was changed")),
+            None => return Ok(console.declined("nothing was changed")),
         }
     }
 
@@ -174,11 +174,6 @@ async fn set(
     let outcome = if has_changed { "has new rules" } else { "had these rules already" };
     console.message(&format!("{name} {outcome}; `rusty-kv bucket list` shows them"));
     Ok(Exit::Done)
-}
-
-fn report_unchanged(console: &Console) -> Exit {
-    console.message("nothing was changed");
-    Exit::Done
 }
 
 /// Asks for confirmation if `--trash` would purge files at once. Returns whether to go on.

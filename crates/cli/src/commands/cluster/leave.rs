@@ -41,12 +41,13 @@ pub fn may_help(refusal: &Error) -> bool {
 }
 
 impl Departure<'_> {
-    /// Moves the board to the token's cluster. Without a confirmation, fails as the refused join did.
+    /// Moves the board to the token's cluster. Returns `None` if the user declines. If nobody can be asked,
+    /// fails as the refused join did.
     pub async fn leave_and_join(
         self,
         settings: &Settings,
         console: &Console,
-    ) -> Result<v1::JoinClusterResponse, Error> {
+    ) -> Result<Option<v1::JoinClusterResponse>, Error> {
         let v1::JoinClusterRequest { token, addresses } = self.request.clone();
         let request = v1::LeaveClusterRequest { token: token.clone(), addresses, ..Default::default() };
         let mut node = TrustClient::new(admission::local(self.socket).await?);
@@ -55,7 +56,7 @@ impl Departure<'_> {
             preview.map_err(|error| self.obstacle(&error))?;
         let (own, target) = (own.unwrap_or_default(), target.unwrap_or_default());
 
-        let confirmed_name = self.confirm(&own, &target, console).await?;
+        let Some(confirmed_name) = self.confirm(&own, &target, console).await? else { return Ok(None) };
         let request = v1::LeaveClusterRequest {
             token: token.clone(),
             addresses: addresses.clone(),
@@ -68,7 +69,7 @@ impl Departure<'_> {
         wait_for_blank_node(self.socket, settings).await?;
         let mut node = TrustClient::new(admission::local(self.socket).await.map_err(resumable)?);
         let request = v1::JoinClusterRequest { token, addresses };
-        with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await.map_err(resumable)
+        with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await.map(Some).map_err(resumable)
     }
 
     /// Adds to the refusal why the board cannot leave.
@@ -85,13 +86,14 @@ impl Departure<'_> {
         Error { next, ..self.refusal.clone() }
     }
 
-    /// Shows what will happen, and returns the name that the owner has confirmed it with.
+    /// Shows what will happen, and returns the name that the owner has confirmed it with; `None` if the
+    /// owner only presses Enter.
     async fn confirm(
         &self,
         own: &ClusterSummary,
         target: &ClusterSummary,
         console: &Console,
-    ) -> Result<String, Error> {
+    ) -> Result<Option<String>, Error> {
         let name = clean(&own.cluster_name);
         let report = report(own, target);
         if !console.is_json() {
@@ -105,7 +107,11 @@ impl Departure<'_> {
                     "To move this board, type the name of the cluster that it leaves ({name}), or press Enter to \
                      change nothing:"
                 );
-                ask_for_line(&question).await?
+                let answer = ask_for_line(&question).await?;
+                if answer.is_empty() {
+                    return Ok(None);
+                }
+                answer
             }
             None => {
                 let mut refusal = self.refusal.clone();
@@ -127,7 +133,7 @@ impl Departure<'_> {
             };
             return Err(Error::new(Kind::Usage, message, "nothing was changed"));
         }
-        Ok(given)
+        Ok(Some(given))
     }
 }
 

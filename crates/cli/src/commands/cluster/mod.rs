@@ -98,8 +98,7 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     let socket = socket::path(args.socket.as_deref())?;
     let node = connect_local_node(&socket, &named_settings).await?;
     if !duplicate_name::confirm(&socket, settings, console).await? {
-        console.message("nothing was changed");
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was changed"));
     }
 
     let response = match saved {
@@ -169,7 +168,10 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     let response = match with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request.clone())).await {
         Err(refusal) if leave::may_help(&refusal) => {
             let departure = leave::Departure { socket: &socket, request, confirmation: args.yes, refusal };
-            departure.leave_and_join(settings, console).await?
+            let Some(response) = departure.leave_and_join(settings, console).await? else {
+                return Ok(console.declined("nothing was changed"));
+            };
+            response
         }
         response => response?,
     };

@@ -136,11 +136,17 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     let name = match args.yes {
         Some(name) => name,
         None if !can_confirm => return Err(unconfirmed_error()),
-        None => ask_for_line(&format!(
+        None => {
+            let answer = ask_for_line(&format!(
             "To start a new cluster from the node of this machine, type the cluster's name{called}, or press \
                  Enter to change nothing:"
         ))
-        .await?,
+        .await?;
+            if answer.is_empty() {
+                return Ok(console.declined("nothing was changed"));
+            }
+            answer
+        }
     };
     if real_name.map_or(name.is_empty(), |real_name| real_name != name) {
         return Err(usage(&format!("that is not the cluster's name{called}"), "nothing was changed"));

@@ -204,8 +204,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
             operation.label(node_id)
         );
         if !confirm(&format!("{what}; remove it?"), &format!("{what};"), "add --yes to confirm").await? {
-            console.message("nothing was changed");
-            return Ok(Exit::Done);
+            return Ok(console.declined("nothing was changed"));
         }
     }
 

@@ -42,7 +42,7 @@ pub async fn run(
         check_new_copy(audit, identity, console).await?;
         if !args.yes && stdin().is_terminal() {
             if !ask_yes_no("Adopt this copy?").await? {
-                return Ok(Exit::Done);
+                return Ok(console.declined("nothing was changed"));
             }
             // A board may have come back while the question was open.
             check_other_boards(audit, identity).await?;

@@ -24,7 +24,7 @@ pub use completion::script as completion_script;
 const AFTER_HELP: &str = "\
 Exit codes:
    0  done
-   1  key absent, or condition false
+   1  key absent, condition false, or question declined
    2  usage
    3  not executed, safe to retry
    4  outcome unknown

@@ -9,7 +9,7 @@ use client::Error;
 use super::args::Restore;
 use crate::{
     folders::folders_of,
-    terminal::{console::Console, escape::escape, prompt::ask_yes_no, text::counted},
+    terminal::{escape::escape, prompt::ask_yes_no, text::counted},
 };
 
 /// The most folders and files that the question names.
@@ -36,12 +36,8 @@ impl Replacements<'_> {
 
     /// Asks the user, and returns whether to continue. Returns true without asking if nothing would be
     /// replaced.
-    pub async fn confirm(&self, console: &Console) -> Result<bool, Error> {
-        let is_confirmed = self.files == 0 || ask_yes_no(&self.question()).await?;
-        if !is_confirmed {
-            console.message("nothing was changed");
-        }
-        Ok(is_confirmed)
+    pub async fn confirm(&self) -> Result<bool, Error> {
+        Ok(self.files == 0 || ask_yes_no(&self.question()).await?)
     }
 
     fn question(&self) -> String {

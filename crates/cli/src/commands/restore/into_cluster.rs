@@ -39,7 +39,7 @@ impl RestoreRun<'_> {
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             restorer.preview(&mut replacements).await?;
-            if !replacements.confirm(self.console).await? {
+            if !replacements.confirm().await? {
                 return Ok(RestoreEnd::Declined);
             }
         }

@@ -111,7 +111,7 @@ impl RestoreRun<'_> {
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             exporter.preview_replacements(&mut replacements).await?;
-            if !replacements.confirm(self.console).await? {
+            if !replacements.confirm().await? {
                 return Ok(RestoreEnd::Declined);
             }
         }

@@ -20,7 +20,7 @@ impl RestoreRun<'_> {
         let unfinished = format!("{}\nrun the same command again to resume", self.summary());
         match result {
             Some(Ok(RestoreEnd::Finished)) => self.finish(),
-            Some(Ok(RestoreEnd::Declined)) => Ok(Exit::Done),
+            Some(Ok(RestoreEnd::Declined)) => Ok(self.console.declined("nothing was changed")),
             Some(Err(error)) if self.report.is_empty() => Err(error),
             Some(Err(error)) => {
                 self.console.message(&unfinished);

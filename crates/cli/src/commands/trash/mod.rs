@@ -150,8 +150,7 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         && !confirm(&format!("{warning}; continue?"), &format!("{warning}, and"), "add --yes to confirm")
             .await?
     {
-        console.message("nothing was deleted");
-        return Ok(Exit::Done);
+        return Ok(console.declined("nothing was deleted"));
     }
 
     // Purge in batches, each of which belongs to one bucket.

@@ -79,7 +79,7 @@ async fn create_warns_of_a_twin_and_join_says_what_is_missing() {
     first.shell("sudo rusty-kv cluster set --shared-address 10.79.0.50 --force");
 
     let on_a_terminal = "echo n | script -qec 'rusty-kv cluster create' /dev/null";
-    let declined = second.exec(&["sh", "-c", on_a_terminal], 0);
+    let declined = second.exec(&["sh", "-c", on_a_terminal], 1);
     assert!(
         declined.contains("already runs on pi1") && declined.contains("nothing was changed"),
         "{declined}"
