@@ -27,7 +27,7 @@ use crate::{
     repository::{FileKind, Repository},
     restore_order::{ROUNDS, RestoreOrder},
 };
-use client::{Client, Error, Kind};
+use client::{Client, Error, Kind, Reason};
 use transfer::{
     bucket_rules::{loss_by, retention_of},
     escape::escape,
@@ -371,9 +371,11 @@ impl Restorer<'_> {
         // A blob holds a permit during its first attempt only, so that none waits behind one that lacks room.
         let permits = Arc::new(Semaphore::new(BLOBS_MAX));
         let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
+        let mut no_room = None;
 
         loop {
-            while tasks.len() < BLOBS_STARTED_MAX
+            while no_room.is_none()
+                && tasks.len() < BLOBS_STARTED_MAX
                 && let Ok(permit) = permits.clone().try_acquire_owned()
                 && let Some(record) = blobs.next()
             {
@@ -418,15 +420,19 @@ impl Restorer<'_> {
                 });
             }
 
-            let may_start_more = blobs.len() > 0 && tasks.len() < BLOBS_STARTED_MAX;
+            let may_start_more = no_room.is_none() && blobs.len() > 0 && tasks.len() < BLOBS_STARTED_MAX;
             let joined = tokio::select! {
                 biased;
                 joined = tasks.join_next() => joined,
                 _ = permits.acquire(), if may_start_more => continue,
             };
-            let Some(task_result) = joined else { return Ok(()) };
+            let Some(task_result) = joined else { return no_room.map_or(Ok(()), Err) };
             match task_result.expect("a request does not panic") {
                 (record, Ok(result)) => self.record_result(&record, result, report),
+                // The running uploads are finished, because they hold the space, and may have evicted for it.
+                (_, Err(error)) if (error.kind, error.reason) == (Kind::NotExecuted, Reason::NoRoom) => {
+                    no_room.get_or_insert(error);
+                }
                 (_, Err(error)) if is_fatal(&error) => return Err(error),
                 (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.manifest.lacks(&hash)) => {
                     let message =

@@ -128,10 +128,12 @@ async fn unannounced_video_evicts_a_tenth_and_the_announced_one_is_stored() {
         async || site.cluster.leader_status().await.allowance_bytes < Some(VIDEO_BYTES.cast_signed());
     eventually(LIMIT_S, "the grant leaves the allowance", is_granted, |is_granted| *is_granted).await;
     site.cluster.cli(&["leader", "transfer", &site.cluster.nodes[followers[1]].name], 0);
-    assert_eq!(
-        site.refusal(leader, "album/other", VIDEO_BYTES).await.as_deref(),
-        Some("507 InsufficientStorage")
-    );
+    let refusal = || site.refusal(leader, "album/other", VIDEO_BYTES);
+    let is_final = |refusal: &Option<String>| {
+        assert!(refusal.is_some(), "the space was granted twice");
+        refusal.as_deref() == Some("507 InsufficientStorage")
+    };
+    eventually(LIMIT_S, "the other board has reported its upload", refusal, is_final).await;
     assert_eq!(site.refusal(leader, "album/video", VIDEO_BYTES).await.as_deref(), Some("503 SlowDown"));
     assert_eq!(site.put(leader, "cams/new.jpg", 2_000, 100_000).await, "200");
 
@@ -177,4 +179,22 @@ async fn uploads_that_break_off_evict_nothing_in_advance() {
 
     let left = site.pictures();
     assert!(left >= PICTURES - CLIP_BYTES / MIB, "{left} pictures are left");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn restore_of_more_than_fits_stores_the_video_that_was_granted() {
+    let source = Cluster::new("failed-source", 1, Discovery::Alone).with_slow_timing().formed().await;
+    let path_of = |name: &str| source.path().join(name).to_str().unwrap().to_owned();
+    for seed in 0..2 {
+        fs::write(path_of("video"), Noise::new(1_000 + seed, 35 * MIB).into_bytes()).unwrap();
+        source.cli(&["upload", &format!("album/{seed}.mp4"), &path_of("video")], 0);
+    }
+    source.cli(&["backup", &path_of("backup")], 0);
+
+    let site = Site::full("failed-restore", 1).await;
+    let restore = site.cluster.command(&["restore", &path_of("backup"), "--prefix", "album/", "--yes"]);
+    assert!(String::from_utf8_lossy(&restore.stderr).contains("space is reserved"), "{restore:?}");
+    assert!(!restore.status.success());
+    assert_eq!(site.cluster.cli(&["list", "album/"], 0).matches(".mp4").count(), 1);
 }
