@@ -170,7 +170,14 @@ impl Grants {
 
         let mut response = ClaimSpaceResponse::granted(request.wanted_bytes);
         if let Some(room) = &ledger.room {
-            let others = Vec::from_iter(ledger.counted.values().map(|counted| counted.claim));
+            // A board that has missed the latest poll may be off. Its uploads keep their grants, but are not expected to
+            // be stored, so no refusal is final because of them.
+            let polled_at = *self.measured_at.borrow();
+            let others = ledger.counted.iter().map(|((board, _), CountedClaim { claim, heard_at })| {
+                let is_silent = board.is_some() && Some(*heard_at) < polled_at;
+                if is_silent { SpaceClaim { needed_bytes: 0, ..*claim } } else { *claim }
+            });
+            let others = Vec::from_iter(others);
             let decision = room.decide(&claim, request.wanted_bytes, &others, unmeasured_bytes);
             ledger.to_abort = decision.to_abort.or(ledger.to_abort);
             response = decision.response;

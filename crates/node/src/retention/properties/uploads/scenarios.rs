@@ -102,6 +102,25 @@ fn multipart_upload_is_aborted_only_if_it_is_idle_and_its_share_is_needed() {
 }
 
 #[test]
+fn grant_of_a_silent_board_refuses_others_only_for_now() {
+    let mut world = World::new(0, 3, true);
+    world.begin(plan(2, "album/a.mp4", Kind::Sized, 300)).unwrap();
+    let mut admission =
+        Admission::read(&world.cluster.store.state, b"album/b.mp4", None, Some(300 * MB)).unwrap();
+    let request = admission.request(&world.cluster.leader().disk, 0).unwrap();
+
+    for (is_silent, verdict) in [(true, ClaimVerdict::InUse), (false, ClaimVerdict::Reserved)] {
+        let mut members = world.disks.read(&world.cluster);
+        members[2].take_if(|_| is_silent);
+        world.cluster.run_pass(SECOND, &members, |_, _, _| {});
+        assert_eq!(
+            world.cluster.leader().disk.decide_claim(None, &request, world.cluster.now).verdict(),
+            verdict
+        );
+    }
+}
+
+#[test]
 fn grants_of_a_silent_board_lapse() {
     let mut world = World::new(0, 3, true);
     world.begin(plan(2, "album/a.mp4", Kind::Sized, 300)).unwrap();
