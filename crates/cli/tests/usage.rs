@@ -114,16 +114,56 @@ fn what_may_take_too_much_wants_to_be_meant() {
         (&["delete", "--prefix", "a"], "--yes"),
         (&["delete", "a", "b", "--if-revision", "3"], "one key"),
         (&["delete", "--prefix", "a", "--yes", "--if-absent"], "one key"),
-        (&["key", "new", "camera", "--prefix", ""], "all buckets"),
         (&["delete", "a", "--older-than", "1d"], "--prefix"),
-        (&["sync", ".", "", "--delete"], "the prefix is empty"),
-        (&["upload", ".", "--to", ""], "the prefix is empty"),
         (&["upload", "-", ".", "--to", "p/"], "rusty-kv upload KEY -"),
-        (&["upload", "-", "--to", ""], "the prefix is empty"),
     ] {
         let args: Vec<&str> = args.iter().copied().chain(["--addr", &nowhere]).collect();
         let (_, stderr) = expect(user.run(&args), 2);
         assert!(stderr.contains(hint), "{stderr}");
+    }
+}
+
+#[test]
+fn an_unset_variable_selects_nothing() {
+    let (user, nowhere) = (User::new("unset"), nowhere());
+    for line in [
+        "trash empty $X --yes",
+        "trash restore $X",
+        "token new --client --prefix $X",
+        "token revoke $X",
+        "key new camera --prefix $X",
+        "key rotate $X",
+        "key revoke $X",
+        "login revoke $X --all",
+        "page --key $X",
+        "page --device $X",
+        "backup dir --prefix $X",
+        "restore dir --overwrite --prefix $X",
+        "sync . $X --delete",
+        "upload . --to $X",
+        "upload - --to $X",
+        "move $X a",
+        "move a $X",
+        "capture $X -- true",
+        "mirror $X --to remote:",
+        "mirror cams --to remote: --name $X",
+        "mirror adopt $X",
+        "mirror check cams --send --to $X",
+        "mirror remove $X",
+        "notify remove $X",
+        "notify test $X",
+        "compact --node $X",
+        "leader transfer $X",
+    ] {
+        let words = line.split(' ').map(|word| if word == "$X" { "" } else { word });
+        let args: Vec<&str> = ["--addr", &nowhere].into_iter().chain(words).collect();
+        let (_, stderr) = expect(user.run(&args), 2);
+        assert!(stderr.contains("is a variable not set?"), "{line}: {stderr}");
+    }
+
+    // Reading commands still take it, and go on to look for the cluster.
+    for command in [&["list"][..], &["trash", "list"]] {
+        expect(user.run(&[command, &["", "--addr", &nowhere, "--timeout", "100ms"]].concat()), 3);
     }
 }
 

@@ -3,7 +3,7 @@
 
 mod units;
 
-use std::{os::unix::ffi::OsStringExt, time::Duration};
+use std::{ffi::OsString, os::unix::ffi::OsStringExt, time::Duration};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 
@@ -81,4 +81,20 @@ impl When {
 /// Returns the value parser for a `Bytes` argument.
 pub fn bytes() -> impl TypedValueParser<Value = Bytes> {
     OsStringValueParser::new().map(|text| Bytes(text.into_vec()))
+}
+
+/// Returns the value parser for a prefix or key that selects or restricts what a command changes or grants.
+pub fn selector() -> impl TypedValueParser<Value = Bytes> {
+    non_empty().map(|text| Bytes(text.into_vec()))
+}
+
+/// Like [`selector`], for a name or an id, which must be UTF-8.
+pub fn text_selector() -> impl TypedValueParser<Value = String> {
+    non_empty().try_map(|text| text.into_string().map_err(|_| "it is not UTF-8"))
+}
+
+/// Refuses an empty value, so that a script's unset variable never means "everything" or "the default".
+fn non_empty() -> impl TypedValueParser<Value = OsString> {
+    OsStringValueParser::new()
+        .try_map(|text| if text.is_empty() { Err("it is empty; is a variable not set?") } else { Ok(text) })
 }

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::{
+    args::text_selector,
     connect::connect,
     exit::Exit,
     json_output,
@@ -16,7 +17,7 @@ use client::{Error, view::MemberView};
 #[derive(clap::Args)]
 pub struct Compact {
     /// Only this node, by its name or a prefix of its id
-    #[arg(long)]
+    #[arg(long, value_parser = text_selector())]
     pub node: Option<String>,
 }
 

@@ -9,7 +9,7 @@
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
-    args::{Bytes, bytes},
+    args::{Bytes, selector},
     bucket_hint,
     connect::connect,
     disk_space,
@@ -46,10 +46,10 @@ const ATTEMPTS_MAX: u32 = 8;
 #[derive(clap::Args)]
 pub struct Copy {
     /// The key; with a trailing slash, all keys below it. For local files there are upload and download
-    #[arg(value_parser = bytes())]
+    #[arg(value_parser = selector())]
     pub from: Bytes,
     /// The new key; with a trailing slash, or if it is a folder of a bucket, a prefix for the old name
-    #[arg(value_parser = bytes())]
+    #[arg(value_parser = selector())]
     pub to: Bytes,
     /// FROM may be a folder without a trailing slash; if TO has one, the folder keeps its name below TO
     #[arg(short, long, visible_short_alias = 'R')]
@@ -128,9 +128,6 @@ pub async fn copy(
         may_ask: !args.yes && !args.no_clobber,
     };
 
-    if to.is_empty() {
-        return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
-    }
     let verb = if action == CopyAction::Move { "move" } else { "copy" };
     local_path::check_copy(verb, &from, &to, args.no_clobber)?;
     local_path::warn_of_destination(&to, console);

@@ -7,6 +7,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
+    args::text_selector,
     connect::connect,
     exit::Exit,
     json_output,
@@ -34,6 +35,7 @@ pub enum Leader {
 #[derive(clap::Args)]
 pub struct Transfer {
     /// A voter, by its name or a prefix of its id [default: the most suitable one]
+    #[arg(value_parser = text_selector())]
     pub node: Option<String>,
 }
 

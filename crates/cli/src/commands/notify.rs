@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    args::parse_duration,
+    args::{parse_duration, text_selector},
     connect::connect,
     exit::Exit,
     settings::Settings,
@@ -48,11 +48,13 @@ pub enum Notify {
     #[command(override_usage = "rusty-kv notify remove [OPTIONS] <RECEIVER>")]
     Remove {
         /// Its id, as `rusty-kv notify list` shows it, or its URL; - reads either from stdin
+        #[arg(value_parser = text_selector())]
         receiver: String,
     },
     /// Send a test message now; exits with 1 unless every receiver accepts it
     Test {
         /// Only to the receiver with this id or URL; - reads either from stdin
+        #[arg(value_parser = text_selector())]
         receiver: Option<String>,
     },
 }

@@ -7,6 +7,7 @@ use proto::v1::{AccessRole, NewAccessKeyRequest, NewLinkResponse};
 use serde_json::json;
 
 use crate::{
+    args::text_selector,
     connect::connect,
     exit::Exit,
     ipv6_hint,
@@ -29,10 +30,10 @@ const SHARED_KEY: &str = "page";
 pub struct Page {
     /// The access key whose rights the browser gets: its id, or its name if no other one has it [default: one
     /// named `page`, made if there is none]
-    #[arg(long = "key", value_name = "ID")]
+    #[arg(long = "key", value_name = "ID", value_parser = text_selector())]
     pub key_id: Option<String>,
     /// Create an access key of this name for one phone or browser, so that `key revoke NAME` logs out only that one
-    #[arg(long, value_name = "NAME", conflicts_with = "key_id")]
+    #[arg(long, value_name = "NAME", conflicts_with = "key_id", value_parser = text_selector())]
     pub device: Option<String>,
     /// With --device: let it view and download, but neither upload nor delete
     #[arg(long, requires = "device", conflicts_with = "key_id")]

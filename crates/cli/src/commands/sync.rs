@@ -9,7 +9,7 @@ use std::{
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    args::{Bytes, bytes},
+    args::{Bytes, selector},
     bucket_hint, dropouts,
     exclude::{Exclude, Pattern},
     exit::Exit,
@@ -40,7 +40,7 @@ pub struct Sync {
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
     /// The prefix to store its files under
-    #[arg(value_name = "PREFIX/", value_parser = bytes())]
+    #[arg(value_name = "PREFIX/", value_parser = selector())]
     pub prefix: Bytes,
     /// Keep running until Ctrl+C, and store each file once its writer has closed it
     ///
@@ -75,7 +75,7 @@ pub struct Sync {
 pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let folder = &args.folder;
     let prefix = as_folder(args.prefix.0);
-    check_operands(folder, &prefix)?;
+    check_folder(folder, &prefix)?;
     local_path::warn_of_destination(&prefix, console);
     let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
@@ -206,12 +206,8 @@ async fn connect_when_available(
     }
 }
 
-/// Fails if the prefix is empty, or if `folder` is not an existing folder.
-fn check_operands(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
-    if prefix.is_empty() {
-        return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example photos/"));
-    }
-
+/// Fails if `folder` is not an existing folder. `prefix` is only for the advice.
+fn check_folder(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
     let shown = quote(&folder.to_string_lossy());
     match std::fs::metadata(folder) {
         Ok(meta) if meta.is_dir() => Ok(()),

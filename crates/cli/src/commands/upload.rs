@@ -5,7 +5,7 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::{
-    args::{Bytes, When, bytes},
+    args::{Bytes, When, bytes, selector},
     bucket_hint,
     commands::{
         capture,
@@ -61,7 +61,7 @@ pub struct Upload {
     #[arg(value_parser = bytes(), required = true, value_name = "FILE")]
     pub words: Vec<Bytes>,
     /// Store each file under its own name, below this prefix; stdin is named by its time
-    #[arg(long, value_name = "PREFIX/", value_parser = bytes(), conflicts_with = "if_revision")]
+    #[arg(long, value_name = "PREFIX/", value_parser = selector(), conflicts_with = "if_revision")]
     pub to: Option<Bytes>,
     /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long, requires = "to")]
@@ -191,9 +191,6 @@ async fn upload_many(
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
-    if prefix.is_empty() {
-        return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example --to photos/"));
-    }
     if paths.iter().any(|path| path == Path::new("-")) {
         let message = "stdin cannot be uploaded together with files";
         return Err(Error::new(Kind::Usage, message, "upload it separately: rusty-kv upload KEY -"));

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::args::{Bytes, bytes};
+use crate::args::{Bytes, bytes, selector};
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv backup [OPTIONS] <DIR>\n       rusty-kv backup --list <DIR> [KEY]")]
@@ -13,7 +13,7 @@ pub struct Backup {
     #[arg(value_parser = bytes())]
     pub key: Option<Bytes>,
     /// Save only keys that begin with this
-    #[arg(long, value_parser = bytes(), conflicts_with_all = ["verify", "list"])]
+    #[arg(long, value_parser = selector(), conflicts_with_all = ["verify", "list"])]
     pub prefix: Option<Bytes>,
     /// Keep this many backups in the directory and delete older ones; the directory remembers it, with --prefix for that prefix only [default: as last
     /// time, at first 7]

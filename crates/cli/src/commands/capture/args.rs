@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-use crate::args::{Bytes, bytes, parse_duration, parse_size};
+use crate::args::{Bytes, parse_duration, parse_size, selector};
 
 #[derive(clap::Args)]
 #[command(
@@ -17,7 +17,7 @@ Examples:
 )]
 pub struct Capture {
     /// The folder for the pictures, which get names such as 2026-12-20T09-38-12.345Z.jpg
-    #[arg(value_name = "PREFIX/", value_parser = bytes())]
+    #[arg(value_name = "PREFIX/", value_parser = selector())]
     pub prefix: Bytes,
     /// The time from one start of the command to the next: 10s, 5m, 1h
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]

@@ -2,7 +2,7 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use crate::args::{Bytes, bytes};
+use crate::args::{Bytes, selector, text_selector};
 
 #[derive(Subcommand)]
 pub enum Key {
@@ -26,7 +26,7 @@ pub struct NewKey {
     #[arg(long, value_enum, default_value_t, hide_default_value = true)]
     pub role: KeyRole,
     /// Allow only this bucket, or only its objects that begin with PATH
-    #[arg(long, value_name = "BUCKET/PATH", value_parser = bytes())]
+    #[arg(long, value_name = "BUCKET/PATH", value_parser = selector())]
     pub prefix: Option<Bytes>,
     /// Let the secret cross the network unencrypted, for a device that cannot use https; the secret then has
     /// 16 characters
@@ -46,6 +46,7 @@ pub enum KeyRole {
 #[command(override_usage = "rusty-kv key rotate [OPTIONS] <ID>")]
 pub struct RotateKey {
     /// The access key's id, as `rusty-kv key list` shows it, or its name if no other one has it
+    #[arg(value_parser = text_selector())]
     pub id: String,
 }
 
@@ -53,5 +54,6 @@ pub struct RotateKey {
 #[command(override_usage = "rusty-kv key revoke [OPTIONS] <ID>")]
 pub struct RevokeKey {
     /// The access key's id, as `rusty-kv key list` shows it, or its name if no other one has it
+    #[arg(value_parser = text_selector())]
     pub id: String,
 }

@@ -19,7 +19,7 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, quote::quote, text::clean},
 };
-use client::{Client, Error, Kind, NewAccessKey};
+use client::{Client, Error, NewAccessKey};
 use recipes::{KeyScope, RESTIC_BUCKET, caveat, is_for_backups, keeps_all, recipes};
 
 /// The bucket that the examples use if the cluster has no suitable one.
@@ -44,7 +44,7 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
         KeyRole::Add => v1::AccessRole::Add,
         KeyRole::Write => v1::AccessRole::Write,
     };
-    let prefix = args.prefix.map(|prefix| normalize_prefix(prefix.0)).transpose()?;
+    let prefix = args.prefix.map(|prefix| normalize_prefix(prefix.0));
     let request = v1::NewAccessKeyRequest {
         name: args.name,
         role: role.into(),
@@ -76,19 +76,15 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
 /// Turns `--prefix` into a key prefix. `cams` becomes `cams/`, so that it covers no other bucket whose name
 /// begins like this. A leading slash, as in a URL, is removed.
 ///
-/// An unset `$BUCKET` must not grant access to everything, so an empty prefix is an error. A slash alone
-/// stays, and the node refuses it.
-fn normalize_prefix(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
-    if prefix.is_empty() {
-        return Err(Error::new(Kind::Usage, "the prefix is empty", "leave out --prefix to open all buckets"));
-    }
+/// A slash alone must not grant access to everything, so it stays, and the node refuses it.
+fn normalize_prefix(mut prefix: Vec<u8>) -> Vec<u8> {
     if prefix.len() > 1 && prefix.starts_with(b"/") {
         prefix.remove(0);
     }
     if !prefix.contains(&b'/') {
         prefix.push(b'/');
     }
-    Ok(prefix)
+    prefix
 }
 
 /// The facts about the cluster that the example commands need.
@@ -208,13 +204,12 @@ mod tests {
             ("/cams/front", "cams/front"),
             ("//cams", "/cams"),
         ] {
-            assert_eq!(normalize_prefix(given.into()).unwrap(), prefix.as_bytes());
+            assert_eq!(normalize_prefix(given.into()), prefix.as_bytes());
         }
     }
 
     #[test]
     fn a_variable_without_a_value_does_not_open_all_buckets() {
-        assert_eq!(normalize_prefix(Vec::new()).unwrap_err().kind, Kind::Usage);
-        assert_eq!(normalize_prefix(b"/".into()).unwrap(), b"/");
+        assert_eq!(normalize_prefix(b"/".into()), b"/");
     }
 }

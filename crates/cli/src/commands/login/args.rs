@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
+use crate::args::text_selector;
+
 #[derive(clap::Args)]
 #[command(
     override_usage = "rusty-kv login [OPTIONS] <TOKEN>\n       rusty-kv login [OPTIONS] <COMMAND>",
@@ -30,6 +32,7 @@ pub enum LoginCommand {
     #[command(override_usage = "rusty-kv login revoke [OPTIONS] <LOGIN>")]
     Revoke {
         /// Its name or id, as `rusty-kv login list` shows them
+        #[arg(value_parser = text_selector())]
         login: String,
         /// If several logins have this name, revoke them all
         #[arg(long)]

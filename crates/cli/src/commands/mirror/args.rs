@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::args::{Bytes, bytes, parse_duration};
+use crate::args::{Bytes, parse_duration, selector, text_selector};
 
 /// The lowest `--alert-after`. A mirror records its position only once a minute, so a shorter time would
 /// raise false alarms.
@@ -19,13 +19,13 @@ const ALERT_AFTER_MIN: Duration = Duration::from_secs(90);
 )]
 pub struct Mirror {
     /// A bucket, or a folder in one
-    #[arg(required = true, value_parser = bytes())]
+    #[arg(required = true, value_parser = selector())]
     pub prefix: Option<Bytes>,
     /// An rclone remote with its path, or a local folder that exists
-    #[arg(long, required = true, value_name = "REMOTE:PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, required = true, value_name = "REMOTE:PATH", value_parser = text_selector())]
     pub to: Option<String>,
     /// The mirror's name in lists and alerts [default: made from the bucket and --to]
-    #[arg(long)]
+    #[arg(long, value_parser = text_selector())]
     pub name: Option<String>,
     /// Limit the bandwidth, as rclone's option does: 500k, or "08:00,500k 23:00,off"
     #[arg(long, value_name = "RATE")]
@@ -51,6 +51,7 @@ pub enum MirrorCommand {
     #[command(override_usage = "rusty-kv mirror remove [OPTIONS] <NAME>")]
     Remove {
         /// As `rusty-kv mirror list` shows it
+        #[arg(value_parser = text_selector())]
         name: String,
     },
 }
@@ -58,24 +59,26 @@ pub enum MirrorCommand {
 #[derive(clap::Args)]
 pub struct MirrorCheck {
     /// As `rusty-kv mirror list` shows it
+    #[arg(value_parser = text_selector())]
     pub name: String,
     /// Send those files; a new or emptied remote becomes the mirror's copy
     #[arg(long)]
     pub send: bool,
     /// The mirror's own --to, if `rusty-kv mirror list` does not show all of it
-    #[arg(long, value_name = "REMOTE:PATH")]
+    #[arg(long, value_name = "REMOTE:PATH", value_parser = text_selector())]
     pub to: Option<String>,
 }
 
 #[derive(clap::Args)]
 pub struct MirrorAdopt {
     /// As `rusty-kv mirror list` shows it
+    #[arg(value_parser = text_selector())]
     pub name: String,
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// The mirror's own --to, if `rusty-kv mirror list` does not show all of it
-    #[arg(long, value_name = "REMOTE:PATH")]
+    #[arg(long, value_name = "REMOTE:PATH", value_parser = text_selector())]
     pub to: Option<String>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::args::{Bytes, bytes};
+use crate::args::{Bytes, selector};
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv restore [OPTIONS] <DIR>")]
@@ -13,7 +13,7 @@ pub struct Restore {
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["evict_newer", "access_keys", "dry_run"])]
     pub to: Option<PathBuf>,
     /// Restore only keys that begin with this
-    #[arg(long, value_parser = bytes())]
+    #[arg(long, value_parser = selector())]
     pub prefix: Option<Bytes>,
     /// Restore an older backup, by its number in `rusty-kv backup --list DIR` [default: the newest]
     #[arg(long, value_name = "N")]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 
 use super::cloud_init::CloudInit;
-use crate::args::{Bytes, bytes, parse_duration};
+use crate::args::{Bytes, parse_duration, selector, text_selector};
 
 #[derive(Subcommand)]
 pub enum TokenCommand {
@@ -30,7 +30,7 @@ pub struct NewToken {
     #[arg(long, value_enum, default_value_t, requires = "client", hide_default_value = true)]
     pub role: Role,
     /// Allow only keys that begin with this
-    #[arg(long, requires = "client", value_parser = bytes())]
+    #[arg(long, requires = "client", value_parser = selector())]
     pub prefix: Option<Bytes>,
     /// How long the token is valid: 24h, 30m, ... [default: 24h]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "24h", hide_default_value = true)]
@@ -53,5 +53,6 @@ pub enum Role {
 #[derive(clap::Args)]
 pub struct RevokeToken {
     /// The token's id, as `rusty-kv token show` lists it
+    #[arg(value_parser = text_selector())]
     pub id: String,
 }

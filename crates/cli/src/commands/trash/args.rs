@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use crate::args::{Bytes, bytes, parse_age};
+use crate::args::{Bytes, bytes, parse_age, selector};
 
 #[derive(Subcommand)]
 pub enum Trash {
@@ -37,7 +37,7 @@ pub struct ListTrash {
 #[derive(clap::Args)]
 pub struct RestoreTrash {
     /// A key, a folder, or what keys begin with
-    #[arg(value_parser = bytes())]
+    #[arg(value_parser = selector())]
     pub prefix: Bytes,
     /// Bring back the first contents that each key has lost since then: 2h, 3d, or a time such as 2026-12-20T09:30:00Z
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
@@ -53,7 +53,7 @@ pub struct RestoreTrash {
 #[derive(clap::Args)]
 pub struct EmptyTrash {
     /// A key, a folder, or what keys begin with [default: all trashes]
-    #[arg(value_parser = bytes())]
+    #[arg(value_parser = selector())]
     pub prefix: Option<Bytes>,
     /// Do not ask for confirmation
     #[arg(short, long)]
