@@ -152,6 +152,23 @@ fn restore_reports_a_gap_only_if_the_time_is_in_it() {
 }
 
 #[test]
+fn only_a_listing_falls_back_to_longer_names() {
+    let card = Card::new();
+    card.set_entries([entry("docs/anna/1", 1)]);
+    assert_says(&card.run("trash list docs/ann", 0), &["docs/anna/1"]);
+
+    // The fake node would fail a purge.
+    assert_says(&card.run("trash empty docs/ann --yes", 0), &["deleted 0 files", "--prefix"]);
+    assert_says(&card.run("trash restore docs/ann", 1), &["nothing is in", "--prefix"]);
+    card.node.assert_call_count("restore", 0);
+
+    for name in ["docs/anna", "docs/anna/1", "--prefix docs/ann"] {
+        assert_says(&card.run(&format!("trash empty {name}"), 2), &["1 file"]);
+        assert_says(&card.run(&format!("trash restore {name} --dry-run"), 0), &["would restore 1 file"]);
+    }
+}
+
+#[test]
 fn dry_run_foresees_the_size_of_the_bucket() {
     let card = Card::new();
     card.set_entries((100..200).map(|number| entry(&format!("cams/{number}"), 1)));

@@ -36,9 +36,12 @@ pub struct ListTrash {
 
 #[derive(clap::Args)]
 pub struct RestoreTrash {
-    /// A key, a folder, or what keys begin with
-    #[arg(value_parser = selector())]
+    /// A key or a folder
+    #[arg(value_parser = selector(), value_name = "NAME")]
     pub prefix: Bytes,
+    /// Take all keys that begin with NAME, so that photos/ann includes photos/anna/
+    #[arg(long = "prefix", requires = "prefix")]
+    pub is_prefix: bool,
     /// Bring back the first contents that each key has lost since then: 2h, 3d, or a time such as 2026-12-20T09:30:00Z
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
     pub since: Option<Since>,
@@ -52,9 +55,12 @@ pub struct RestoreTrash {
 
 #[derive(clap::Args)]
 pub struct EmptyTrash {
-    /// A key, a folder, or what keys begin with [default: all trashes]
-    #[arg(value_parser = selector())]
+    /// A key or a folder [default: all trashes]
+    #[arg(value_parser = selector(), value_name = "NAME")]
     pub prefix: Option<Bytes>,
+    /// Take all keys that begin with NAME, so that photos/ann includes photos/anna/
+    #[arg(long = "prefix", requires = "prefix")]
+    pub is_prefix: bool,
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,

@@ -25,28 +25,63 @@ pub struct TrashListing<'a> {
 }
 
 impl<'a> TrashListing<'a> {
-    /// Lists the entries for `name`. It means a key if the trash has that key, otherwise a folder if the
-    /// trash has that folder, and only then a prefix. So `cams/front` does not take `cams/front2` along.
-    pub async fn named(client: &'a Client, name: Vec<u8>) -> Result<TrashListing<'a>, Error> {
-        let mut entries = TrashListing {
-            client,
-            prefix: name,
-            is_key: false,
-            page: VecDeque::new(),
-            last: None,
-            now_ms: 0,
-        };
+    /// Lists the entries of all keys that begin with `prefix`.
+    pub async fn with_prefix(client: &'a Client, prefix: Vec<u8>) -> Result<TrashListing<'a>, Error> {
+        let mut entries =
+            TrashListing { client, prefix, is_key: false, page: VecDeque::new(), last: None, now_ms: 0 };
         entries.fetch_page().await?;
-        if entries.prefix.is_empty() || entries.prefix.ends_with(b"/") {
-            return Ok(entries);
+        Ok(entries)
+    }
+
+    /// Lists the entries that a command may change: those of the key or folder `name`, or with `is_prefix`,
+    /// those of all keys that begin with `name`.
+    pub async fn selected(
+        client: &'a Client,
+        name: Vec<u8>,
+        is_prefix: bool,
+    ) -> Result<TrashListing<'a>, Error> {
+        let entries = TrashListing::with_prefix(client, name).await?;
+        if is_prefix { Ok(entries) } else { entries.narrowed().await }
+    }
+
+    /// Lists the entries of the key or folder `name`. If there are none, `name` counts as a prefix. That is only
+    /// for display: `photos/ann` then matches `photos/anna/`.
+    pub async fn searched(client: &'a Client, name: Vec<u8>) -> Result<TrashListing<'a>, Error> {
+        let entries = TrashListing::selected(client, name.clone(), false).await?;
+        if entries.is_key && !entries.starts_with_key() {
+            return TrashListing::with_prefix(client, name).await;
+        }
+        Ok(entries)
+    }
+
+    /// Narrows a new listing to the key that equals its prefix. If the trash lacks that key, but has a folder
+    /// of that name, narrows it to the folder.
+    async fn narrowed(mut self) -> Result<TrashListing<'a>, Error> {
+        if self.prefix.is_empty() || self.prefix.ends_with(b"/") {
+            return Ok(self);
         }
 
-        entries.is_key = entries.page.front().is_some_and(|first| first.key == entries.prefix);
-        let mut folder = TrashListing { prefix: as_folder(entries.prefix.clone()), ..entries.restarted() };
-        if !entries.is_key && !entries.page.is_empty() {
-            folder.fetch_page().await?;
+        if !self.page.is_empty() && !self.starts_with_key() {
+            let folder = TrashListing::with_prefix(self.client, as_folder(self.prefix.clone())).await?;
+            if !folder.page.is_empty() {
+                return Ok(folder);
+            }
         }
-        Ok(if folder.page.is_empty() { entries } else { folder })
+        self.is_key = true;
+        Ok(self)
+    }
+
+    /// Returns whether the next entry's key equals the prefix.
+    fn starts_with_key(&self) -> bool {
+        self.page.front().is_some_and(|first| first.key == self.prefix)
+    }
+
+    /// Returns a hint if a new listing has no entries, although longer keys begin with its name.
+    pub fn longer_keys_hint(&self) -> Option<String> {
+        (self.is_key && !self.page.is_empty() && !self.starts_with_key()).then(|| {
+            let name = quote(&escape(&self.prefix));
+            format!("the trash has no key or folder {name}, only longer names; --prefix selects those")
+        })
     }
 
     /// Returns a new listing of the same keys, which fetches the entries afresh from the beginning.
@@ -72,6 +107,9 @@ impl<'a> TrashListing<'a> {
     /// Returns whether the listing can include keys of this bucket.
     pub fn covers(&self, bucket: &str) -> bool {
         let folder = as_folder(bucket.into());
+        if self.is_key {
+            return as_folder(self.prefix.clone()).starts_with(&folder);
+        }
         self.prefix.starts_with(&folder) || folder.starts_with(&self.prefix)
     }
 

@@ -45,7 +45,7 @@ pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Resu
 
 async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exit, Error> {
     let mut entries =
-        TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+        TrashListing::searched(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
 
     let is_table = console.is_for_humans();
@@ -128,7 +128,7 @@ pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Tra
         return Ok(TrashTotals::default());
     }
 
-    let entries = TrashListing::named(client, format!("{bucket}/").into()).await?;
+    let entries = TrashListing::with_prefix(client, format!("{bucket}/").into()).await?;
     let until_ms = entries.now_ms.saturating_sub(keep_s.saturating_mul(1_000));
     TrashTotals::of(entries, |entry| keep_s == 0 || deleted_ms(entry) <= until_ms).await
 }
@@ -136,7 +136,12 @@ pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Tra
 /// Counts the matching entries, asks for confirmation, and purges them. Entries that enter the trash after
 /// the count are kept.
 async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
-    let listing = TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let name = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
+    let listing = TrashListing::selected(client, name, args.is_prefix).await?;
+    if let Some(hint) = listing.longer_keys_hint() {
+        console.warn(&hint);
+    }
+
     let mut entries = listing.restarted();
     let scope = listing.scope();
     let totals = TrashTotals::of(listing, |_| true).await?;

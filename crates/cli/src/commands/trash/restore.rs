@@ -60,7 +60,11 @@ struct TrashRestoreTally {
 }
 
 pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> Result<Exit, Error> {
-    let entries = TrashListing::named(client, args.prefix.0.clone()).await?;
+    let entries = TrashListing::selected(client, args.prefix.0.clone(), args.is_prefix).await?;
+    if let Some(hint) = entries.longer_keys_hint() {
+        console.warn(&hint);
+    }
+
     let scope = entries.restarted();
     let since_ms = args.since.map(|since| since.ms(entries.now_ms));
     let selector = match since_ms {
