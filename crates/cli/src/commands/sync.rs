@@ -79,8 +79,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     local_path::warn_of_destination(&prefix, console);
     let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
-    let synced =
-        SyncedFolder { folder, prefix: &prefix, exclude, deletes: args.delete, is_dry_run: args.dry_run };
+    let synced = SyncedFolder { folder, deletes: args.delete, is_dry_run: args.dry_run };
 
     if args.watch {
         let client = connect_when_available(&synced, settings, console).await?.for_transfer();

@@ -5,7 +5,9 @@
 //!
 //! A folder's *record* is a file in the user's state directory. It holds the cluster id of the login with which
 //! the folder was first synced, because that id survives a recovery. A record counts only while the user has a
-//! login to its cluster. If it is unreadable, a user with several logins must name the cluster.
+//! login to its cluster. If it is unreadable, a user with several logins must name the cluster. So must one
+//! who runs `--delete` without a record: files that the cluster shares with the folder prove nothing, because
+//! relatives have the same photographs.
 
 use std::{
     fmt::Display,
@@ -18,16 +20,11 @@ use std::{
 
 use atomic_file::{FileSync, MODE_PRIVATE, Options, replace_file};
 use client::{Client, ClusterId, Error, Kind, Login, Logins, Reason, home};
-use tokio::{sync::mpsc, task::spawn_blocking, time::timeout};
+use tokio::time::timeout;
 
-use super::{
-    prune::{forget_oldest, has_files},
-    remote_lookup::{RemoteLookup, has_bytes_of},
-    walk::{Walk, WalkEntry},
-};
+use super::prune::{forget_oldest, has_files};
 use crate::{
     connect::{cluster_label, connect},
-    exclude::Exclude,
     local_node::socket,
     settings::Settings,
     terminal::{console::Console, program::program, quote::quote},
@@ -44,8 +41,6 @@ const ONLY_LOGIN_WAIT: Duration = Duration::from_secs(3);
 /// A `sync` that has yet to connect.
 pub struct SyncedFolder<'a> {
     pub folder: &'a Path,
-    pub prefix: &'a [u8],
-    pub exclude: &'a Exclude,
     pub deletes: bool,
     /// A dry run makes no record.
     pub is_dry_run: bool,
@@ -83,7 +78,7 @@ impl SyncedFolder<'_> {
         let client = connect(settings).await?;
         if has_several_candidates {
             check_login(&client).await?;
-            if self.deletes && !is_singled_out && !self.has_stored_file(&client).await? {
+            if self.deletes && !is_singled_out {
                 return Err(self.unknown_cluster_error(&client));
             }
         } else if !is_stored_login_accepted(&client, &logins).await {
@@ -117,27 +112,6 @@ impl SyncedFolder<'_> {
         connected.await.map_err(|error| if is_away(&error) { self.away_error(&login, &error) } else { error })
     }
 
-    /// Returns whether the cluster has one of the folder's files, under its key and with its bytes.
-    async fn has_stored_file(&self, client: &Client) -> Result<bool, Error> {
-        let (sender, mut entries) = mpsc::channel(1);
-        let mut walk = Walk::within(self.folder, Vec::new(), self.exclude);
-        spawn_blocking(move || walk.try_for_each(|entry| sender.blocking_send(entry)).is_ok());
-
-        let client = client.clone().for_transfer();
-        let mut lookup = RemoteLookup::new(client.clone(), self.prefix);
-        while let Some(entry) = entries.recv().await {
-            // An empty file, such as `.nomedia`, is the same in everybody's folder.
-            if let WalkEntry::File(file) = entry
-                && file.size > 0
-                && let Some(stored) = lookup.find(&[self.prefix, &file.name].concat()).await?
-                && has_bytes_of(&client, &file, &stored).await?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     fn away_error(&self, login: &Login, cause: &Error) -> Error {
         let message = format!(
             "{} is synced to {}, which is not in reach: {}",
@@ -157,9 +131,9 @@ impl SyncedFolder<'_> {
     fn unknown_cluster_error(&self, client: &Client) -> Error {
         let login = client.options.login.as_ref();
         let message = format!(
-            "you have several logins, and {} has no file of {}, so --delete could delete somebody else's files",
-            login.map_or("the cluster in reach".into(), cluster_label),
-            quote(&self.folder.to_string_lossy())
+            "you have several logins, and no cluster is recorded for {}, so --delete could delete somebody else's files in {}",
+            quote(&self.folder.to_string_lossy()),
+            login.map_or("the cluster in reach".into(), cluster_label)
         );
         let id = login.map_or("NAME".into(), |login| login.cluster_id.short());
         let next = format!("nothing was changed; if this is the folder's cluster, add --cluster {id} once");

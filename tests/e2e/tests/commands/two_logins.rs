@@ -26,7 +26,6 @@ async fn sync_stays_with_its_cluster() {
     for folder in ["mine", "new", "copy"] {
         fs::create_dir_all(laptop.join(folder)).unwrap();
         fs::write(laptop.join(folder).join("1.jpg"), folder).unwrap();
-        fs::write(laptop.join(folder).join(".nomedia"), "").unwrap();
     }
 
     log_in(&home);
@@ -34,7 +33,6 @@ async fn sync_stays_with_its_cluster() {
     home.nodes[0].kill();
     log_in(&parents);
     parents.cli(&["set", "photos/1.jpg", "copy"], 0);
-    parents.cli(&["set", "photos/.nomedia", ""], 0);
 
     // Another command says which cluster it has chosen, if it changes data.
     let chosen = format!("using cluster \"{}\"", parents.name());
@@ -47,9 +45,12 @@ async fn sync_stays_with_its_cluster() {
     assert!(refusal.contains(home.name()), "{refusal}");
     sync("new", &["--dry-run"], 0);
     assert!(sync("new", &["--delete"], 2).contains("nothing was changed"));
+    // Nor does a folder whose photograph the parents have too.
+    assert!(sync("copy", &["--delete"], 2).contains("nothing was changed"));
     assert_eq!(parents.cli(&["list", "--long"], 0), before);
 
-    // A stored file shows that this is the folder's cluster, and so does a flag, which is needed only once.
+    // A sync without --delete records the folder's cluster, and so does a flag, which is needed only once.
+    sync("copy", &[], 0);
     sync("copy", &["--delete"], 0);
     sync("new", &["--delete", "--cluster", parents.name()], 0);
     fs::write(laptop.join("new/1.jpg"), "edited").unwrap();
