@@ -24,7 +24,7 @@ export async function loadAlbums(within) {
   }
   const all = [...folders.values()];
   if (within) return { cameras: [], albums: all, deleting: [], isIndexing };
-  const { registered, deleting } = found;
+  const { registered, deleting } = /** @type {Responses['/-/cameras']} */ (found);
   // Cameras that were set up with an access key alone are known by their bucket.
   const cameras = registered.length
     ? registered.map(({ name: camera, folder }) => ({ ...folders.get(folder), folder, title: camera, camera }))
