@@ -1,9 +1,10 @@
 //! Decides whether an uploaded file is complete.
 //!
 //! FTP marks the end of a file by closing the data connection, and a camera that gives up closes it in the
-//! same way. Two other signs help: whether the client still waits for the reply, and whether a JPEG has its
-//! end marker. A truncated JPEG is not stored, so that it neither replaces a complete one nor occupies the
-//! name when the camera retries.
+//! same way. Three other signs help: whether the client still waits for the reply, whether a JPEG has its end
+//! marker, and whether a video has the length that it states.
+
+use crate::stated_length::LengthCheck;
 
 // JPEG markers. In a file, each follows a byte 0xff.
 const START_OF_IMAGE: u8 = 0xd8;
@@ -30,6 +31,8 @@ pub enum Verdict {
     Complete,
     /// A JPEG without its end marker.
     TruncatedPicture,
+    /// An MP4 or AVI that is shorter than it states, and whose client is still connected.
+    ShortVideo,
     /// Another file, whose client has left without waiting for the reply. ffmpeg ends every file like that,
     /// but so does a client that is killed.
     Unconfirmed,
@@ -51,6 +54,7 @@ pub struct CompletenessCheck {
     segment_header: Vec<u8>,
     /// How much of the current segment's body is still to come.
     bytes_to_skip: usize,
+    video_length: LengthCheck,
 }
 
 /// The parser's position in the file.
@@ -74,6 +78,7 @@ impl CompletenessCheck {
     pub fn update(&mut self, mut bytes: &[u8]) {
         self.first_bytes.extend(bytes.iter().take(FIRST_BYTES - self.first_bytes.len()));
         self.signature.extend(bytes.iter().take(SIGNATURE_BYTES - self.signature.len()));
+        self.video_length.update(bytes);
 
         while let Some((first, rest)) = bytes.split_first() {
             match self.section {
@@ -137,10 +142,12 @@ impl CompletenessCheck {
     pub fn verdict(&self, is_client_here: bool) -> Verdict {
         if self.is_truncated_picture() {
             Verdict::TruncatedPicture
-        } else if self.is_complete_picture() || is_client_here {
-            Verdict::Complete
-        } else {
+        } else if !self.is_complete_picture() && !is_client_here {
             Verdict::Unconfirmed
+        } else if self.video_length.is_short() {
+            Verdict::ShortVideo
+        } else {
+            Verdict::Complete
         }
     }
 }

@@ -56,14 +56,19 @@ impl FtpError {
         FtpError::new(426, "the picture is truncated (no end marker); nothing was stored")
     }
 
+    /// The reply to a JPEG without an end marker that may be complete, and was stored under `name`.
+    pub fn doubtful_picture(name: &str) -> FtpError {
+        FtpError::new(426, format!("the picture may be truncated (no end marker); it was stored as {name}"))
+    }
+
     pub fn changed() -> FtpError {
         FtpError::new(450, "the file has changed meanwhile")
     }
 
     /// Converts an error from the search for a free name, where `ConditionFalse` means that none is left.
     pub fn of_free_name(error: Error) -> FtpError {
-        let why = "another file has this name, and the role add replaces none; a name with a suffix would be too \
-                   long, or outside the prefix of the access key";
+        let why = "the file needs a name with a suffix, because its own is taken or it is incomplete; that name \
+                   would be too long, or outside the prefix of the access key";
         if let Error::ConditionFalse(_) = error { FtpError::new(550, why) } else { error.into() }
     }
 

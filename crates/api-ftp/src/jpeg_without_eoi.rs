@@ -2,22 +2,21 @@
 //! the marker.
 
 use store::{Handle, UploadedValue};
+use thumbnails::Coverage;
 use tokio::{sync::Semaphore, task::spawn_blocking};
 use tokio_stream::StreamExt as _;
 
-/// The largest file that is checked, because the check reads it into memory. A larger one counts as
-/// truncated.
-pub const WITHOUT_EOI_MAX_BYTES: u64 = 16 << 20;
+/// The largest file that is checked, because the check reads it into memory. A larger one cannot be judged.
+const WITHOUT_EOI_MAX_BYTES: u64 = 16 << 20;
 /// How many files are checked at once. Further ones wait.
 const CONCURRENT_FILES_MAX: usize = 1;
 
 static PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_FILES_MAX);
 
-/// Reads an uploaded JPEG back, and returns whether it has all its pixels. False if that cannot be
-/// determined.
-pub async fn has_all_pixels(store: &Handle, uploaded: &UploadedValue) -> store::Result<bool> {
+/// Reads an uploaded JPEG back, and returns whether it has all its pixels.
+pub async fn coverage(store: &Handle, uploaded: &UploadedValue) -> store::Result<Coverage> {
     if uploaded.size() > WITHOUT_EOI_MAX_BYTES {
-        return Ok(false);
+        return Ok(Coverage::Unknown);
     }
 
     let _permit = PERMITS.acquire().await.expect("the semaphore is never closed");
@@ -28,5 +27,5 @@ pub async fn has_all_pixels(store: &Handle, uploaded: &UploadedValue) -> store::
     }
 
     // The task is cancelled if the node stops.
-    Ok(spawn_blocking(move || thumbnails::has_all_blocks(&file)).await.unwrap_or(false))
+    Ok(spawn_blocking(move || thumbnails::coverage(&file)).await.unwrap_or(Coverage::Unknown))
 }

@@ -13,15 +13,15 @@
 //! Files:
 //! - `lookup` answers queries and opens downloads; `listing` reads a folder, and `list_format` prints it;
 //! - `upload` stores a file, whose bytes `incoming` reads;
-//! - `completeness` and `jpeg_without_eoi` detect truncated uploads;
+//! - `completeness`, `jpeg_without_eoi` and `stated_length` detect truncated uploads;
 //! - `modify` renames and deletes files, and manages folders.
 //!
 //! Invariants:
 //! - every client needs an access key. There is no TLS, so a client on another machine needs one whose secret
 //!   may be sent unencrypted;
 //! - no path gives access to a key outside the prefix of the access key;
-//! - an aborted or incomplete file is not stored, as far as that can be detected: FTP marks the end of a file
-//!   only by closing its connection;
+//! - an aborted file is not stored, and an incomplete one replaces nothing and leaves its name free, as far as
+//!   that can be detected: FTP marks the end of a file only by closing its connection;
 //! - a write to the cluster is never cancelled once it has begun, so the reply reports its outcome.
 
 pub mod command;
@@ -41,6 +41,7 @@ mod paths;
 mod rejections;
 mod session;
 mod session_files;
+mod stated_length;
 mod upload;
 
 use std::{future::pending, net::SocketAddr, sync::Arc};

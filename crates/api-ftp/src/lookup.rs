@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use store::{Access, Download, Handle, WallTime, visible};
+use store::{Access, Download, Handle, Key, WallTime, visible};
 use tokio::time::Instant;
 
 use crate::{
@@ -27,7 +27,7 @@ pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result
     }
 
     let head = match target.file() {
-        Some(key) => visible(store.head(&key).await)?,
+        Some(name) => visible(store.head(&stored_key(&session, &store, name).await?).await)?,
         None => None,
     };
     let stored_facts = match head {
@@ -137,12 +137,19 @@ pub async fn open(
     let store = session.admit(&user).await?;
     store.principal().check_any(Access::Read)?;
 
-    let key = target.file().ok_or_else(FtpError::no_such_file)?;
+    let name = target.file().ok_or_else(FtpError::no_such_file)?;
+    let key = stored_key(&session, &store, name).await?;
     let object = visible(store.get(&key).await)?.ok_or_else(FtpError::no_such_file)?;
 
     let length = object.record.value.size().checked_sub(start);
     let length = length.ok_or_else(|| FtpError::new(554, "the file is shorter than the offset of REST"))?;
     Ok(store.download(&object, start, length).await?)
+}
+
+/// Returns the key of the session's piece with this name, or else the name. A client that resumes an upload
+/// must get the size of its piece, not that of an older file.
+async fn stored_key(session: &Session, store: &Handle, name: Key) -> Result<Key, FtpError> {
+    Ok(session.piece(store, &name).await?.map_or(name, |piece| piece.key))
 }
 
 /// Returns the facts of a bucket, or of a folder that contains a key. `None` if the user can see neither.
@@ -158,8 +165,6 @@ async fn stored_folder(store: &Handle, target: &FtpPath) -> Result<Option<EntryF
 
 #[cfg(test)]
 mod tests {
-    use store::Key;
-
     use super::*;
     use crate::session_files::SentFile;
 
@@ -174,6 +179,7 @@ mod tests {
             size: 7,
             written: WallTime::default(),
             is_own: false,
+            is_piece: false,
         };
         session_files.insert(file, Instant::now());
 

@@ -7,6 +7,7 @@
 //! - A file that is not the session's own stays: renaming copies it, and deleting only makes the session
 //!   forget it. Both succeed, because a camera repeats them until they do.
 //! - DELE also only forgets a picture or a video whose name the session had cleared before it sent the file.
+//! - With every role, DELE only forgets a piece, which may be a complete picture that got an error reply.
 //! - A deleted picture or video is restored from the trash if the session sends another file under its name.
 
 use std::sync::Arc;
@@ -30,7 +31,7 @@ pub async fn rename(
 ) -> Result<Option<String>, FtpError> {
     let store = session.admit(&user).await?;
     let (Some(from), Some(to)) = (from.file(), to.file()) else { return Err(FtpError::bad_name()) };
-    let sent = sent_file_if_restricted(&session, &store, &from)?;
+    let sent = sent_file_if_restricted(&session, &store, &from).await?;
     if from == to {
         return Ok(None);
     }
@@ -53,15 +54,15 @@ pub async fn rename(
     Ok(new_name)
 }
 
-/// Returns `None` if the user may change whatever is stored at `name`. Any other user is restricted to the
-/// file that the session has sent under this name: returns that file, or fails if there is none.
-fn sent_file_if_restricted(
+/// Returns the file that the session has sent under `name`, if the command may change only that one. `None`
+/// if the user may change whatever is stored at `name`, and the name stands for no piece.
+async fn sent_file_if_restricted(
     session: &Session,
     store: &Handle,
     name: &Key,
 ) -> Result<Option<SentFile>, FtpError> {
     if store.principal().may(Access::Change, name.as_bytes()) {
-        return Ok(None);
+        return session.piece(store, name).await;
     }
     session.sent(name).map(Some).ok_or_else(FtpError::forbidden)
 }
@@ -71,7 +72,12 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
     let store = store.owning(&sent.key, Some(sent.revision));
     let source = store.copy_source(&sent.key, &name).await.map_err(no_bucket_as_no_file)?;
 
-    let free_name = store.name_for(&String::from_utf8_lossy(name.as_bytes()), &source.record.value).await;
+    let requested = String::from_utf8_lossy(name.as_bytes());
+    let free_name = if sent.is_piece {
+        store.suffixed_name_for(&requested, &source.record.value).await
+    } else {
+        store.name_for(&requested, &source.record.value).await
+    };
     let (key, duplicate) = free_name.map_err(FtpError::of_free_name)?;
     if key == sent.key {
         return Ok(SentFile { name, ..sent });
@@ -88,7 +94,12 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
             store.copy(&source, key.clone(), Condition::Absent, metadata).await?
         }
     };
-    Ok(SentFile { name, is_own: duplicate.is_none(), ..SentFile::new(key, meta, sent.written) })
+    Ok(SentFile {
+        name,
+        is_own: duplicate.is_none(),
+        is_piece: sent.is_piece,
+        ..SentFile::new(key, meta, sent.written)
+    })
 }
 
 /// Moves a file, by copy and delete if necessary. Within a bucket, the file keeps its time.
@@ -120,8 +131,8 @@ pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Resul
     session.session_files.lock().unwrap().record_cleared_name(&name);
 
     let store = session.admit(&user).await?;
-    let result = match sent_file_if_restricted(&session, &store, &name)? {
-        Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
+    let result = match sent_file_if_restricted(&session, &store, &name).await? {
+        Some(sent) if sent.is_piece || is_previous_picture(&session, &sent) => Ok(false),
         Some(sent) => {
             // Record the file first, because a delete that times out may still be executed.
             if sent.is_own && is_media(&sent) {
@@ -188,7 +199,7 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: FtpPath) -> 
     match target.bucket() {
         None => session.session_files.lock().unwrap().make_folder(folder),
         Some(name) if visible(store.bucket(name).await)?.is_some() => {}
-        Some(name) => _ = store.create_bucket(name).await?,
+        Some(name) => _ = store.create_bucket_with_trash(name).await?,
     }
     Ok(())
 }

@@ -84,6 +84,13 @@ impl Session {
         self.session_files.lock().unwrap().find(name, Instant::now()).cloned()
     }
 
+    /// Returns the piece that the client has sent under this name, if it is still stored unchanged.
+    pub async fn piece(&self, store: &Handle, name: &Key) -> Result<Option<SentFile>, FtpError> {
+        let Some(piece) = self.sent(name).filter(|sent| sent.is_piece) else { return Ok(None) };
+        let head = store.existing(&piece.key).await?;
+        Ok(head.is_some_and(|head| head.meta.modified == piece.revision).then_some(piece))
+    }
+
     pub fn record_sent(&self, file: SentFile) {
         self.session_files.lock().unwrap().insert(file, Instant::now());
     }

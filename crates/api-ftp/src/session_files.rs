@@ -8,6 +8,9 @@
 //! The files that a session has created are its *own*. It may change them for a limited time, as long as
 //! nobody else has written to them. That is safe, because the client itself has sent these bytes.
 //!
+//! A *piece* is a file that is or may be incomplete. With every role it has a free name, also after a rename,
+//! and the session's commands find it under the requested name. It takes that name when it is completed.
+//!
 //! Some cameras send DELE before each picture, to *clear* a fixed name. They do not mean to delete the
 //! previous picture, so the session also remembers which files arrived after a DELE of their name, and which
 //! pictures it has deleted.
@@ -39,12 +42,21 @@ pub struct SentFile {
     /// Whether the session has created the file. False if the key had these bytes already: the session may
     /// then copy them, but not change the key, because knowing a picture must not suffice to delete it.
     pub is_own: bool,
+    pub is_piece: bool,
 }
 
 impl SentFile {
     /// A file that the session has stored under the name that its client asked for.
     pub fn new(key: Key, meta: Meta, written: WallTime) -> SentFile {
-        SentFile { name: key.clone(), key, revision: meta.modified, size: meta.size, written, is_own: true }
+        SentFile {
+            name: key.clone(),
+            key,
+            revision: meta.modified,
+            size: meta.size,
+            written,
+            is_own: true,
+            is_piece: false,
+        }
     }
 }
 
@@ -157,6 +169,7 @@ mod tests {
             size: 1,
             written: WallTime::default(),
             is_own: true,
+            is_piece: false,
         }
     }
 

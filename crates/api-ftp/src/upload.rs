@@ -1,18 +1,20 @@
 //! Receives and stores uploads. A file is stored after an orderly close of its data connection, unless the
-//! client has aborted it or `completeness` finds that it is incomplete.
+//! client has aborted it, or it is a JPEG that lacks pixels.
 //!
 //! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do
 //!   with a test file, or with a picture whose reply was lost. Other bytes get a free name.
 //! - A file whose client has left without the reply may be incomplete, so it always gets a free name.
+//! - So does a piece: a video that is shorter than it states, or a JPEG that cannot be judged.
 //! - APPE and REST *continue* a file, but only one that came on this connection. Interrupted uploads store
 //!   nothing, so any other file of that name is an older one, and the result would be a mix of both.
 //!
-//! `session_files` defines a *free name* and a session's *own* files.
+//! `session_files` defines a *free name*, a *piece*, and a session's *own* files.
 
 use std::{borrow::Cow, time::Duration};
 
 use rules::media::{Kind, is_picture};
 use store::{Access, Condition, Download, Error, Handle, Head, Key, Metadata, UploadedValue, now};
+use thumbnails::Coverage;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep},
@@ -24,7 +26,7 @@ use crate::{
     control::ControlConnection,
     error::FtpError,
     incoming::UploadReader,
-    jpeg_without_eoi::{WITHOUT_EOI_MAX_BYTES, has_all_pixels},
+    jpeg_without_eoi::coverage,
     modify::{delete_if_own, restore_cleared},
     paths::{FtpPath, other_name},
     session::{Session, User},
@@ -56,8 +58,8 @@ pub enum UploadMode {
     Resume(u64),
 }
 
-/// The connection's last JPEG that was rejected as truncated. Small clients send a picture in pieces, and the
-/// later pieces must not become a file of their own.
+/// The connection's last JPEG that got 426 for lack of an end marker. Small clients send a picture in pieces,
+/// and the later pieces must not become a file of their own.
 pub struct UnfinishedJpeg {
     key: Key,
     /// The start of the picture, to recognize a client that starts over.
@@ -102,6 +104,8 @@ pub struct PreparedUpload {
     previous: Option<SentFile>,
     /// The hash of the content of `previous`.
     previous_hash: Option<[u8; 32]>,
+    /// The first bytes of `previous`, if that is a JPEG that could not be judged.
+    doubtful_start: Option<Vec<u8>>,
     base: UploadBase,
     /// Whether the access key may replace the file at `key`, whoever has stored it.
     may_change: bool,
@@ -143,6 +147,12 @@ impl PreparedUpload {
             .take_if(|sent| previous_head.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
         let previous_hash = if previous.is_some() { previous_head.map(|head| head.hash()) } else { None };
 
+        let is_after_piece = previous.as_ref().is_some_and(|sent| sent.is_piece);
+        let doubtful_start = match &unfinished {
+            Some(last) if is_after_piece => Some(last.first_bytes.clone()),
+            _ => None,
+        };
+
         let may_change = store.principal().may(Access::Change, key.as_bytes());
         let mut upload = PreparedUpload {
             store,
@@ -151,6 +161,7 @@ impl PreparedUpload {
             existing,
             previous,
             previous_hash,
+            doubtful_start,
             base: UploadBase::Nothing,
             may_change,
         };
@@ -175,7 +186,7 @@ impl PreparedUpload {
     /// Receives the file, checks that it is complete, and stores it. Returns its name if that differs from
     /// the requested one.
     pub async fn run(
-        self,
+        mut self,
         session: &Session,
         data: TcpStream,
         control: &mut ControlConnection,
@@ -198,18 +209,18 @@ impl PreparedUpload {
         }
         control.check_not_aborted().await?;
 
-        let mut uploaded = match completeness.verdict(control.is_client_here()) {
-            Verdict::Complete => {
+        let verdict = completeness.verdict(control.is_client_here());
+        let (mut uploaded, is_piece) = match verdict {
+            Verdict::Complete | Verdict::ShortVideo => {
                 self.check_size(upload.size())?;
-                upload.finish(None).await?
+                (upload.finish(None).await?, verdict == Verdict::ShortVideo)
             }
             Verdict::TruncatedPicture => {
-                let whole = self
+                let (uploaded, coverage) = self
                     .finish_without_eoi(upload, &completeness, control.is_client_here(), unfinished)
                     .await?;
-                let whole = whole.ok_or_else(FtpError::truncated_picture)?;
-                self.check_size(whole.size())?;
-                whole
+                self.check_size(uploaded.size())?;
+                (uploaded, coverage != Coverage::Complete)
             }
             Verdict::Unconfirmed => return Box::pin(self.store_unconfirmed(session, upload)).await,
         };
@@ -217,7 +228,8 @@ impl PreparedUpload {
         restore_cleared(session, &self.store, &self.key).await;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
-        let mut file = self.commit(&mut uploaded, &completeness).await?;
+        let condition = if is_piece { None } else { self.condition(uploaded.size(), &completeness) };
+        let mut file = self.commit(&mut uploaded, condition, is_piece).await?;
 
         if let Some(previous) = &self.previous {
             if previous.key == file.key {
@@ -231,6 +243,14 @@ impl PreparedUpload {
 
         let new_name = other_name(&self.key, file.key.as_bytes());
         session.record_sent(file);
+
+        // A camera that is told of a failure can send the picture again.
+        if let Some(name) = &new_name
+            && is_piece
+            && verdict == Verdict::TruncatedPicture
+        {
+            return Err(FtpError::doubtful_picture(name));
+        }
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
     }
@@ -269,15 +289,15 @@ impl PreparedUpload {
         }
     }
 
-    /// Finishes the upload of a JPEG without an end marker, and returns it if it has all its pixels.
-    /// Otherwise returns `None`, and leaves the JPEG in `unfinished`.
+    /// Finishes the upload of a JPEG without an end marker, and returns it with what is known of its pixels.
+    /// If some are missing, fails and leaves the JPEG in `unfinished`.
     async fn finish_without_eoi(
         &self,
         upload: store::Upload,
         completeness: &CompletenessCheck,
         is_client_here: bool,
         unfinished: &mut Option<UnfinishedJpeg>,
-    ) -> Result<Option<UploadedValue>, FtpError> {
+    ) -> Result<(UploadedValue, Coverage), FtpError> {
         // This comes before anything that can fail, or else the next piece would become a file of its own.
         let last = unfinished.insert(UnfinishedJpeg {
             key: self.key.clone(),
@@ -286,31 +306,29 @@ impl PreparedUpload {
             expires_at: Instant::now() + OWNERSHIP_PERIOD,
         });
 
-        let may_continue =
-            self.visible_bytes() == 0 && upload.size() <= CONTINUED_MAX_BYTES && is_client_here;
-        if !may_continue && upload.size() > WITHOUT_EOI_MAX_BYTES {
-            return Ok(None);
+        let uploaded = upload.finish(None).await?;
+        let coverage = coverage(&self.store, &uploaded).await?;
+        if coverage != Coverage::Incomplete {
+            return Ok((uploaded, coverage));
         }
 
-        let uploaded = upload.finish(None).await?;
-        if has_all_pixels(&self.store, &uploaded).await? {
-            return Ok(Some(uploaded));
-        }
+        let may_continue = self.visible_bytes() == 0 && is_client_here;
         last.bytes = may_continue.then_some(uploaded);
-        Ok(None)
+        Err(FtpError::truncated_picture())
     }
 
-    /// Stores the file under its name, or else under a free one.
+    /// Stores the file under its name if there is a `condition` and it holds, or else under a free name.
     async fn commit(
         &self,
         uploaded: &mut UploadedValue,
-        completeness: &CompletenessCheck,
+        condition: Option<Condition>,
+        is_piece: bool,
     ) -> Result<SentFile, FtpError> {
         let metadata = self.metadata();
         let written = metadata.written;
 
         // First choice: the requested name.
-        if let Some(condition) = self.condition(uploaded.size(), completeness) {
+        if let Some(condition) = condition {
             let revision = self.existing.as_ref().map(|head| head.meta.modified);
             let store = self.store.clone().owning(&self.key, revision);
             match store.put(self.key.clone(), uploaded, condition, metadata.clone()).await {
@@ -330,6 +348,7 @@ impl PreparedUpload {
                 result => {
                     return Ok(SentFile {
                         name: self.key.clone(),
+                        is_piece,
                         ..SentFile::new(key.clone(), result?, written)
                     });
                 }
@@ -339,12 +358,17 @@ impl PreparedUpload {
         // Otherwise find a free name, or an equal file. That needs a new read barrier: the reply may promise
         // that the equal file exists, and the transfer may have taken minutes.
         self.store.expire_barrier();
-        let added = self.store.add(&self.name(), uploaded, metadata).await;
+        let added = if is_piece {
+            self.store.add_with_suffix(&self.name(), uploaded, metadata).await
+        } else {
+            self.store.add(&self.name(), uploaded, metadata).await
+        };
         let added = added.map_err(FtpError::of_free_name)?;
         let key = Key::new(added.key).map_err(|_| FtpError::bad_name())?;
         Ok(SentFile {
             name: self.key.clone(),
             is_own: added.is_new,
+            is_piece,
             ..SentFile::new(key, added.meta, written)
         })
     }
@@ -405,13 +429,11 @@ impl PreparedUpload {
     /// Returns the size of the file that the client would see under this name if the upload failed; 0 if it
     /// would see none.
     fn visible_bytes(&self) -> u64 {
-        if self.may_change {
-            return self.existing_bytes();
+        match &self.previous {
+            Some(sent) if self.mode != UploadMode::Replace => sent.size,
+            _ if self.may_change => self.existing_bytes(),
+            _ => 0,
         }
-        if self.mode == UploadMode::Replace {
-            return 0;
-        }
-        self.previous.as_ref().map_or(0, |sent| sent.size)
     }
 
     /// Rejects sizes that suggest an interrupted upload: an empty file in place of content, an empty picture
@@ -440,7 +462,7 @@ impl PreparedUpload {
     /// Writes the base and then all bytes of the data connection to a new upload, which the caller must
     /// finish.
     async fn receive(
-        &self,
+        &mut self,
         incoming: &mut UploadReader,
     ) -> Result<(store::Upload, CompletenessCheck), FtpError> {
         let mut upload = self.store.upload(&self.key, None).await?;
@@ -448,7 +470,12 @@ impl PreparedUpload {
 
         // The first new bytes decide whether the base is used.
         let mut next = incoming.chunk().await?;
-        if let Some(mut base) = self.open_base(next.as_deref().unwrap_or_default()).await? {
+        let first_chunk = next.as_deref().unwrap_or_default();
+        if self.starts_over(first_chunk) {
+            self.mode = UploadMode::Replace;
+            self.base = UploadBase::Nothing;
+        }
+        if let Some(mut base) = self.open_base(first_chunk).await? {
             while let Some(chunk) = base.next().await.transpose()? {
                 completeness.update(&chunk);
                 upload.write(chunk).await?;
@@ -461,6 +488,13 @@ impl PreparedUpload {
             next = incoming.chunk().await?;
         }
         Ok((upload, completeness))
+    }
+
+    /// Returns whether APPE begins a new JPEG instead of continuing one that could not be judged. A client that
+    /// always uses APPE does that after the error reply.
+    fn starts_over(&self, first_chunk: &[u8]) -> bool {
+        self.mode == UploadMode::Append
+            && self.doubtful_start.as_ref().is_some_and(|start| first_chunk.starts_with(start))
     }
 
     /// Opens the bytes that precede the new ones, which start with `first_chunk`. Returns `None` if the

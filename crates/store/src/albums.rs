@@ -152,6 +152,11 @@ impl Handle {
         self.free_name(name, hash_of_value(value)).await
     }
 
+    /// Like [`Handle::name_for`], but for [`Handle::add_with_suffix`].
+    pub async fn suffixed_name_for(&self, name: &str, value: &Value) -> Result<(Key, Option<Meta>)> {
+        Box::pin(self.choose_name(name, Suffix::Always, hash_of_value(value))).await
+    }
+
     /// Returns whether a file should get a suffix if its name is taken: it is a picture or a video, the
     /// principal may not replace the key, and the name has room for the suffix.
     pub fn needs_free_name(&self, name: &str, content_type: Option<&str>) -> bool {

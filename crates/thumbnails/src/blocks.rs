@@ -22,14 +22,34 @@ const BLOCK_SIDE_PIXELS: usize = 8;
 /// picture. The limit does not apply if the picture ends with the very last bit of the data.
 const FINAL_ZEROS_MAX_BYTES: usize = 4;
 
-/// Returns whether a JPEG contains every block that its header declares. False for a kind of JPEG whose
-/// blocks cannot be counted, such as a progressive one.
-pub fn has_all_blocks(file: &[u8]) -> bool {
-    skip_picture(file).is_some()
+/// Whether a JPEG contains every block that its header declares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    Complete,
+    /// Blocks or headers are missing.
+    Incomplete,
+    /// The blocks of this kind of JPEG cannot be counted, as in a progressive one, or they cannot be told from
+    /// the bytes that follow them.
+    Unknown,
 }
 
-/// Reads the headers, and skips the first scan. Returns `None` unless the picture is known to be complete.
-fn skip_picture(file: &[u8]) -> Option<()> {
+/// Counts the blocks of a JPEG.
+pub fn coverage(file: &[u8]) -> Coverage {
+    // A decoder can show nothing without a frame header, and a scan after it.
+    let mut from_frame = segments::of(file).skip_while(|segment| !is_frame(segment.marker));
+    if !from_frame.any(|segment| segment.marker == SCAN && !segment.coded.is_empty()) {
+        return Coverage::Incomplete;
+    }
+    count_first_scan(file).unwrap_or(Coverage::Unknown)
+}
+
+/// Returns whether this marker begins a frame header of any kind (ITU T.81, table B.1).
+fn is_frame(marker: u8) -> bool {
+    matches!(marker, 0xC0..=0xC3 | 0xC5..=0xC7 | 0xC9..=0xCB | 0xCD..=0xCF)
+}
+
+/// Reads the headers, and counts the blocks of the first scan. Returns `None` for an unsupported JPEG.
+fn count_first_scan(file: &[u8]) -> Option<Coverage> {
     let mut frame = None;
     let mut tables = HashMap::new();
     let mut restart_interval = 0;
@@ -40,8 +60,8 @@ fn skip_picture(file: &[u8]) -> Option<()> {
             HUFFMAN_TABLES => read_tables(segment.body, &mut tables)?,
             RESTART_INTERVAL => restart_interval = u16::from_be_bytes(*segment.body.first_chunk()?).into(),
             SCAN => {
-                return ScanLayout::new(frame?, segment.body, &tables)?
-                    .skip_scan(segment.coded, restart_interval);
+                let layout = ScanLayout::new(frame?, segment.body, &tables)?;
+                return Some(layout.coverage(segment.coded, restart_interval));
             }
             _ => {}
         }
@@ -107,9 +127,9 @@ impl<'a> ScanLayout<'a> {
         (units > 0 && !blocks.is_empty()).then_some(ScanLayout { units, blocks })
     }
 
-    /// Skips all units. Returns `None` if the data ends early, or if more than padding is left.
+    /// Skips all units, and returns the reader behind them; `None` if the data ends early or is invalid.
     /// `restart_interval` is the number of units between two restart markers, or 0 if there are none.
-    fn skip_scan(&self, coded: &[u8], restart_interval: usize) -> Option<()> {
+    fn skip_scan<'b>(&self, coded: &'b [u8], restart_interval: usize) -> Option<BitReader<'b>> {
         let mut bits = BitReader { rest: coded, byte: 0, unread_bits: 0 };
         for unit in 0..self.units {
             if unit > 0 && unit.is_multiple_of(restart_interval) {
@@ -119,13 +139,23 @@ impl<'a> ScanLayout<'a> {
                 bits.skip_block(*dc, *ac)?;
             }
         }
+        Some(bits)
+    }
+
+    /// Returns whether `coded` has all units, and nothing but padding after them.
+    fn coverage(&self, coded: &[u8], restart_interval: usize) -> Coverage {
+        let Some(bits) = self.skip_scan(coded, restart_interval) else { return Coverage::Incomplete };
 
         let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
-        // If more than padding is left, the count went wrong, as when the camera's buffer held the rest of
+        // If more than padding is left, the count may be wrong, as when the camera's buffer held the rest of
         // another picture.
-        let zeros_read = zeros.checked_sub(bits.rest.len())?;
+        let Some(zeros_read) = zeros.checked_sub(bits.rest.len()) else { return Coverage::Unknown };
         let ends_exactly = bits.rest.is_empty() && bits.unread_bits == 0;
-        (ends_exactly || zeros_read <= FINAL_ZEROS_MAX_BYTES).then_some(())
+        if ends_exactly || zeros_read <= FINAL_ZEROS_MAX_BYTES {
+            Coverage::Complete
+        } else {
+            Coverage::Unknown
+        }
     }
 }
 

@@ -7,7 +7,7 @@
 //!
 //! JPEGs are decoded by libjpeg-turbo, which is written in C, and the other formats by decoders of image-rs,
 //! which may panic. So call [`thumbnail`] only in a sandbox, with limits on memory and time. [`exif`] and
-//! [`has_all_blocks`] use none of these decoders.
+//! [`coverage`] use none of these decoders.
 
 mod blocks;
 mod canvas;
@@ -21,7 +21,7 @@ mod size;
 
 use thiserror::Error;
 
-pub use blocks::has_all_blocks;
+pub use blocks::{Coverage, coverage};
 pub use encoder::encode;
 pub use size::Size;
 

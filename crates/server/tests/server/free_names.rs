@@ -214,9 +214,9 @@ async fn large_file_keeps_its_free_name_while_it_grows() {
 async fn next_video_replaces_none_whatever_its_name() {
     let cluster = start().await;
     let mut ftp = Ftp::log_in(&cluster).await;
-    ftp.stor("cams/a.tmp", "....ftyp first", "226").await;
-    ftp.stor("cams/a.tmp", "....ftyp second", "226").await;
-    assert_eq!(cluster.read(1, "cams/a.tmp").await.unwrap(), b"....ftyp first");
+    ftp.stor("cams/a.tmp", "\0\0\0\x0eftyp first", "226").await;
+    ftp.stor("cams/a.tmp", "\0\0\0\x0fftyp second", "226").await;
+    assert_eq!(cluster.read(1, "cams/a.tmp").await.unwrap(), b"\0\0\0\x0eftyp first");
 }
 
 #[tokio::test]

@@ -1,7 +1,10 @@
-//! Tests that `has_all_blocks` distinguishes a JPEG that lacks only its end marker from one that lacks
-//! pixels.
+//! Tests that `coverage` distinguishes a JPEG that lacks only its end marker from one that lacks pixels.
 
-use thumbnails::{encode, has_all_blocks};
+use thumbnails::{Coverage, coverage, encode};
+
+fn has_all_blocks(file: &[u8]) -> bool {
+    coverage(file) == Coverage::Complete
+}
 
 /// Returns a JPEG of deterministic noise.
 fn noise(width: usize, height: usize) -> Vec<u8> {

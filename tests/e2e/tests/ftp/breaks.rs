@@ -8,8 +8,8 @@ use std::thread;
 
 use e2e::Noise;
 
-use super::picture;
 use super::protocol::{Ftp, one_node, reset};
+use super::{picture, video};
 
 /// For each kind of camera, its file extension and the commands that store one file, called `NAME`.
 ///
@@ -150,6 +150,7 @@ impl Trial {
     fn file(&self, number: u64) -> File {
         let bytes = match self.extension {
             "jpg" => picture(number + 1, self.file_bytes),
+            "mp4" => video(number + 1, self.file_bytes),
             _ => [&b"\0\0\0\x08ftyp"[..], &Noise::new(number + 1, self.file_bytes).into_bytes()].concat(),
         };
         File { name: format!("shot{number}.{}", self.extension), bytes }

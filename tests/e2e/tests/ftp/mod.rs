@@ -1,6 +1,7 @@
 //! Cameras that speak only FTP, as real clients speak it, with an access key for one folder.
 
 mod breaks;
+mod pieces;
 pub mod protocol;
 
 use std::fs;
@@ -25,6 +26,12 @@ pub fn picture(seed: u64, bytes: u64) -> Vec<u8> {
     let noise = Noise::new(seed, bytes).into_bytes();
     let scan: Vec<u8> = noise.iter().map(|byte| byte & 0x7f).collect();
     [&[0xff, 0xd8, 0xff, 0xda][..], &scan, &[0xff, 0xd9]].concat()
+}
+
+/// Noise in an MP4 box that states its length.
+fn video(seed: u64, bytes: u64) -> Vec<u8> {
+    let length = (bytes as u32 + 8).to_be_bytes();
+    [&b"\0\0\0\x08ftyp"[..], &length, b"mdat", &Noise::new(seed, bytes).into_bytes()].concat()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
