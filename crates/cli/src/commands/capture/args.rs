@@ -28,9 +28,10 @@ pub struct Capture {
     /// Where pictures wait until they are stored [default: a directory in ~/.local/state/rusty-kv/spool]
     #[arg(long, value_name = "DIR")]
     pub spool: Option<PathBuf>,
-    /// The size above which the spool drops its oldest pictures
-    #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value = "1GiB")]
-    pub spool_max: u64,
+    /// The size above which the spool drops its oldest pictures [default: 1GiB, and more while over a fifth of
+    /// its disk is free]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    pub spool_max: Option<u64>,
     /// The command that writes one picture to stdout
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub command: Vec<OsString>,

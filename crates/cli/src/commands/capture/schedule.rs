@@ -154,11 +154,8 @@ impl<'a> Schedule<'a> {
         let full = if dropped.is_from_memory {
             "the memory for pictures is full".into()
         } else {
-            format!(
-                "the spool {} is full (--spool-max {})",
-                self.spool.dir.display(),
-                size(self.args.spool_max)
-            )
+            let limit = self.args.spool_max.map(|bytes| format!(" (--spool-max {})", size(bytes)));
+            format!("the spool {} is full{}", self.spool.dir.display(), limit.unwrap_or_default())
         };
         if self.dropping.should_report(&full, Instant::now()) {
             let count = counted(self.dropped, "picture");

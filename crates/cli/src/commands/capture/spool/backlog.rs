@@ -23,6 +23,8 @@ use super::{
 
 /// The limit for each of three counts: pictures on the disk, pictures in memory, and files to be deleted.
 const PICTURES_MAX: usize = 100_000;
+/// Without `--spool-max`, the size up to which a spool grows even if its disk has no space to spare.
+const DEFAULT_BYTES: u64 = 1 << 30;
 /// The limit for the total size of the pictures that wait in memory.
 pub const MEMORY_MAX_BYTES: u64 = PICTURE_MAX_BYTES;
 /// The first pause before an unreadable file is read again. It doubles up to `REREAD_MAX`.
@@ -96,7 +98,9 @@ pub struct DroppedPictures {
 
 pub struct Backlog {
     /// The limit for the total size of the pictures on the disk: `--spool-max`.
-    pub max_bytes: u64,
+    pub max_bytes: Option<u64>,
+    /// Whether the disk had space to spare for the last picture that was written.
+    pub has_spare_space: bool,
     boot: BootClock,
     entries: BTreeMap<PictureId, BacklogEntry>,
     /// The lowest and the highest id so far.
@@ -111,9 +115,10 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    pub fn new(max_bytes: u64, boot: BootClock) -> Backlog {
+    pub fn new(max_bytes: Option<u64>, boot: BootClock) -> Backlog {
         Backlog {
             max_bytes,
+            has_spare_space: false,
             boot,
             entries: BTreeMap::new(),
             lowest_id: 0,
@@ -199,7 +204,7 @@ impl Backlog {
     /// only the disk is trimmed; if it is in memory, only the memory is.
     pub fn trim(&mut self, new: PictureId) -> DroppedPictures {
         let is_from_memory = self.get(new).is_none_or(BacklogEntry::is_in_memory);
-        let max_bytes = if is_from_memory { MEMORY_MAX_BYTES } else { self.max_bytes };
+        let max_bytes = if is_from_memory { MEMORY_MAX_BYTES } else { self.disk_limit(new) };
         let newest_first =
             self.entries.iter().rev().filter(|(_, entry)| entry.is_in_memory() == is_from_memory);
 
@@ -214,6 +219,19 @@ impl Backlog {
 
         excess.iter().for_each(|(id, _)| self.remove(*id));
         DroppedPictures { times_ms: excess.into_iter().rev().map(|(_, ms)| ms).collect(), is_from_memory }
+    }
+
+    /// Returns how many bytes may stay on the disk now that the picture `new` is there.
+    fn disk_limit(&self, new: PictureId) -> u64 {
+        match self.max_bytes {
+            Some(max_bytes) => max_bytes,
+            None if self.has_spare_space => u64::MAX,
+            // The spool only stops growing. If it shrank, another program's large file would wipe it out.
+            None => {
+                let older = self.entries().filter(|(id, entry)| *id != new && !entry.is_in_memory());
+                older.map(|(_, entry)| entry.size).sum::<u64>().max(DEFAULT_BYTES)
+            }
+        }
     }
 
     /// Corrects the pictures' times by `boot`. Returns whether that clock differs from the previous one.
@@ -320,7 +338,7 @@ mod tests {
 
     #[test]
     fn pictures_and_undeleted_files_are_bounded() {
-        let mut backlog = Backlog::new(u64::MAX, BootClock::new(1));
+        let mut backlog = Backlog::new(None, BootClock::new(1));
         backlog.adopt(DISK, files(PICTURES_MAX + 2));
         assert_eq!(backlog.trim(-1).times_ms.len(), 2);
         let ids: Vec<PictureId> = backlog.entries().map(|(id, _)| id).collect();
@@ -329,8 +347,22 @@ mod tests {
     }
 
     #[test]
+    fn default_limit_gives_way_to_spare_space() {
+        // Returns how many pictures are dropped for the newest of `count`, of which four make the default size.
+        let dropped = |max_bytes, has_spare_space, count| {
+            let mut backlog = Backlog { has_spare_space, ..Backlog::new(max_bytes, BootClock::new(1)) };
+            backlog
+                .adopt(DISK, files(count).into_iter().map(|(name, _)| (name, DEFAULT_BYTES / 4)).collect());
+            backlog.trim(-1).times_ms.len()
+        };
+        assert_eq!([4, 5, 40].map(|count| dropped(None, true, count)), [0, 0, 0]);
+        assert_eq!([4, 5, 40].map(|count| dropped(None, false, count)), [0, 1, 1]);
+        assert_eq!([4, 5, 40].map(|count| dropped(Some(DEFAULT_BYTES), true, count)), [0, 1, 36]);
+    }
+
+    #[test]
     fn disk_that_returns_as_another_device_adds_no_picture() {
-        let mut backlog = Backlog::new(9, BootClock::new(1));
+        let mut backlog = Backlog::new(Some(9), BootClock::new(1));
         let now = Instant::now();
         let returned = DirectoryId(2, 1);
         backlog.adopt(DISK, files(2));

@@ -12,18 +12,17 @@ use std::{
 };
 
 use bytes::Bytes;
-use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstatvfs, openat, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, Dir, Mode, OFlags, openat, renameat, statat, unlinkat};
 
 use super::{
     name::{SpoolFileName, checksum},
     owner::{OWNER, OWNER_COPY, Owner},
+    space::DiskSpace,
 };
 use crate::{files::mounts, terminal::escape::escape};
 use backup::disk::sync_folder;
 use client::{Error, Kind, home};
 
-/// The spool leaves a twentieth of its disk to the system, but no more than this.
-const RESERVE_MAX_BYTES: u64 = 256 << 20;
 /// The name of a file while it is being written.
 pub const TEMPORARY: &str = ".rusty-kv-new";
 
@@ -162,16 +161,8 @@ impl Directory {
         self.write_file(&name.to_string(), bytes)
     }
 
-    /// Fails if `size` more bytes would use the disk space that is reserved for the system.
-    pub fn check_space(&self, size: u64) -> io::Result<()> {
-        let disk = fstatvfs(&self.handle)?;
-        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-        let reserve = (bytes(disk.f_blocks) / 20).min(RESERVE_MAX_BYTES);
-        // Some file systems report no size.
-        if disk.f_blocks > 0 && bytes(disk.f_bavail) < reserve + size {
-            return Err(io::Error::other("its disk is full"));
-        }
-        Ok(())
+    pub fn space(&self) -> io::Result<DiskSpace> {
+        DiskSpace::of(&self.handle)
     }
 
     /// Writes a file atomically and durably. Unlike `atomic_file::replace_file`, this writes through the open

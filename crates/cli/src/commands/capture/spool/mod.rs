@@ -11,6 +11,7 @@ mod backlog;
 mod directory;
 mod name;
 mod owner;
+mod space;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -79,11 +80,11 @@ pub struct RemainingPictures {
 
 impl Spool {
     /// Starts the worker, and takes over the pictures that are already in `dir`. Fails if the directory
-    /// belongs to another capture, but not for a fault of the disk.
+    /// belongs to another capture, but not for a fault of the disk. `max_bytes` is `--spool-max`.
     pub async fn open(
         dir: &Path,
         prefix: &[u8],
-        max_bytes: u64,
+        max_bytes: Option<u64>,
         boot: BootClock,
         stall_timeout: Duration,
     ) -> Result<Spool, Error> {

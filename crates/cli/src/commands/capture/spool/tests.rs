@@ -22,7 +22,7 @@ const NEVER: Duration = Duration::from_secs(3_600);
 
 /// Opens a spool with room for 10 bytes, which never counts as stalled.
 async fn open_for(dir: &Path, prefix: &str, boot_id: u64) -> Result<Spool, Error> {
-    Spool::open(dir, prefix.as_bytes(), 10, BootClock::new(boot_id), NEVER).await
+    Spool::open(dir, prefix.as_bytes(), Some(10), BootClock::new(boot_id), NEVER).await
 }
 
 async fn open(dir: &Path, boot_id: u64) -> Spool {
@@ -201,7 +201,7 @@ async fn directory_of_another_capture_gets_no_pictures() {
 #[tokio::test]
 async fn hung_disk_holds_up_no_new_picture_and_memory_is_bounded() {
     let dir = tempdir().unwrap();
-    let mut spool = Spool::open(dir.path(), b"cams/a/", u64::MAX, BootClock::new(1), NEVER).await.unwrap();
+    let mut spool = Spool::open(dir.path(), b"cams/a/", None, BootClock::new(1), NEVER).await.unwrap();
     add(&spool, "on the disk", 1).await;
 
     // Writes to this FIFO block like those to a hung disk, because nobody reads it.

@@ -141,7 +141,7 @@ impl DiskWorker {
 
     /// Writes the pictures that are only in memory, oldest first, and stops at the first failure.
     fn write_new_pictures(&mut self) {
-        let max_bytes = self.shared.lock().backlog.max_bytes;
+        let max_bytes = self.shared.lock().backlog.max_bytes.unwrap_or(u64::MAX);
         for id in self.ids_where(|entry| entry.is_in_memory() && entry.size <= max_bytes) {
             if !self.update_file(id) {
                 return;
@@ -208,8 +208,9 @@ impl DiskWorker {
 
         let Some(current) = self.current else { return false };
         self.begin_step();
-        if !self.record_result(self.directories[&current].check_space(size)) {
-            return false;
+        match self.directories[&current].space().and_then(|space| space.admit(size)) {
+            Ok(has_spare_space) => self.shared.lock().backlog.has_spare_space = has_spare_space,
+            Err(error) => return self.record_result(Err(error)),
         }
 
         let in_memory = self.shared.lock().backlog.bytes(id).cloned();
