@@ -40,6 +40,8 @@ pub const TRASH_PURGED_MAX: usize = 250;
 pub const MIRROR_GAPS_MAX: usize = 256;
 /// The maximum number of boards that a mirror's record lists as not seeing its remote copy.
 pub const MIRROR_STRAY_BOARDS_MAX: usize = 16;
+/// Follows a board's name in that list if the board sends nothing, because anybody has its encryption key.
+pub const MIRROR_WEAK_KEY_SUFFIX: &str = " (weak key)";
 
 /// The S3 error message for an access key with the role `add` that finds a name taken. Mirrors of other
 /// clusters parse this message and its two optional suffixes.

@@ -5,6 +5,7 @@ mod bucket;
 mod connections;
 mod parts;
 mod proof;
+mod weak_key;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -36,6 +36,7 @@ pub async fn run(
     stored: Mirror,
     console: &Console,
 ) -> Result<Exit, Error> {
+    audit.remote.check_key()?;
     let identity = audit.identify(&stored).await?;
     let is_new_copy = needs_marker(audit, identity);
     if is_new_copy {

@@ -61,6 +61,9 @@ pub async fn run(
     stored: Mirror,
     console: &Console,
 ) -> Result<Exit, Error> {
+    if args.send {
+        audit.remote.check_key()?;
+    }
     if !audit.remote.can_read() && !args.send {
         return Err(Error::new(
             Kind::NotExecuted,
@@ -235,7 +238,10 @@ impl CopyCheck<'_> {
             proof.is_incomplete = false;
             proof.is_uncertain = unreadable > 0 || !self.audit.remote.can_read();
             // This forgets stray boards that no longer exist. The others will report themselves again.
-            proof.stray_boards.clear();
+            // A weak key is no better for having read the copy, so its alert stays.
+            if self.audit.remote.check_key().is_ok() {
+                proof.stray_boards.clear();
+            }
             if intact > 0 {
                 proof.read_back_ms = now_ms();
             }

@@ -2,7 +2,7 @@
 //!
 //! Processes that find the mirror's copy, which a *marker* file identifies, queue for the lock. One that sees
 //! another copy is *stray*. It takes the lock only if nobody is queuing, and regularly offers it to the
-//! queue.
+//! queue. A process with a weak encryption key never takes the lock.
 //!
 //! No outage of the remote or the cluster ends a mirror that has started. It exits with an error if the
 //! cluster denies it permission, if another cluster has taken the place of its own, or if its keys are in no
@@ -165,6 +165,7 @@ impl<'a> Candidate<'a> {
         if record::fetch(client, &settings.name).await?.is_none() {
             self.register().await?;
         }
+        self.audit.require_secret_key().await?;
 
         let mut queue = self.queue()?;
         loop {

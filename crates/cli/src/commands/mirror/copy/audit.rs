@@ -15,7 +15,7 @@ use super::{
     position::covers,
     proof::{
         CopyIdentity, identity_if_absent, is_marker_due, is_read_back_due, is_recent_file, marker_name,
-        record_board,
+        record_board, record_weak_key,
     },
     record,
 };
@@ -60,6 +60,15 @@ impl Audit<'_> {
     /// Returns whether the record has the same prefix and destination as this board's settings.
     fn is_ours(&self, stored: &Mirror) -> bool {
         record::fingerprint(stored) == self.settings.fingerprint
+    }
+
+    /// Fails if this board has a weak key, and records that for the alert `mirror-broken`.
+    pub async fn require_secret_key(&self) -> Result<(), Error> {
+        let Err(error) = self.remote.check_key() else { return Ok(()) };
+        if let Some(stored) = record::fetch(self.client, &self.settings.name).await? {
+            record::update(self.client, &stored, None, |proof| record_weak_key(proof, &board_name())).await?;
+        }
+        Err(error)
     }
 
     /// Determines and records which copy this board sees, without renewing the marker. This is the check of a

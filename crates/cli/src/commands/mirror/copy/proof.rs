@@ -5,13 +5,15 @@
 use std::time::Duration;
 
 use proto::v1::{MirrorProof, WrittenFile};
-use rules::MIRROR_STRAY_BOARDS_MAX;
+use rules::{MIRROR_STRAY_BOARDS_MAX, MIRROR_WEAK_KEY_SUFFIX};
 use time::OffsetDateTime;
 
 const MARKER_PERIOD: Duration = Duration::from_hours(12);
 /// A file younger than this cannot have expired at any remote, so its absence is a loss.
 const RECENT: Duration = Duration::from_hours(23);
 const READ_BACK_PERIOD: Duration = Duration::from_hours(24);
+/// The longest entry that a node accepts in the list of stray boards.
+const BOARD_ENTRY_MAX_BYTES: usize = 64;
 
 /// Whether a board sees the copy that the position describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,11 +76,29 @@ pub fn needs_comparison(proof: &MirrorProof) -> bool {
 /// Adds `board` to the stray boards if it sees another copy and the list has room. Removes it if it is not
 /// stray.
 pub fn record_board(proof: &mut MirrorProof, board: &str, identity: CopyIdentity) {
+    set_listed(proof, board, identity == CopyIdentity::Other);
+    set_listed(proof, &weak_key_entry(board), false);
+}
+
+/// Lists `board` as one that sends nothing because of its weak key. That raises `mirror-broken` at nodes of
+/// every version, because the entry is in the list of stray boards.
+pub fn record_weak_key(proof: &mut MirrorProof, board: &str) {
+    set_listed(proof, board, false);
+    set_listed(proof, &weak_key_entry(board), true);
+}
+
+fn weak_key_entry(board: &str) -> String {
+    let end = board.floor_char_boundary(BOARD_ENTRY_MAX_BYTES - MIRROR_WEAK_KEY_SUFFIX.len());
+    format!("{}{MIRROR_WEAK_KEY_SUFFIX}", &board[..end])
+}
+
+/// Adds `entry` to the stray boards if the list has room, or removes it.
+fn set_listed(proof: &mut MirrorProof, entry: &str, is_listed: bool) {
     let boards = &mut proof.stray_boards;
-    if identity != CopyIdentity::Other {
-        boards.retain(|known| known != board);
-    } else if boards.len() < MIRROR_STRAY_BOARDS_MAX && !boards.iter().any(|known| known == board) {
-        boards.push(board.into());
+    if !is_listed {
+        boards.retain(|known| known != entry);
+    } else if boards.len() < MIRROR_STRAY_BOARDS_MAX && !boards.iter().any(|known| known == entry) {
+        boards.push(entry.into());
     }
 }
 
@@ -109,6 +129,18 @@ mod tests {
             MirrorProof { marked_ms: 100 * HOUR_MS, read_back_ms: 100 * HOUR_MS, ..Default::default() };
         let due = |hour| (is_marker_due(&proof, hour * HOUR_MS), is_read_back_due(&proof, hour * HOUR_MS));
         assert_eq!([111, 112, 124, 1].map(due), [(false, false), (true, false), (true, true), (true, true)]);
+    }
+
+    #[test]
+    fn weak_key_is_listed_until_the_board_checks_the_copy_again() {
+        let (mut proof, board) = (MirrorProof::default(), "x".repeat(BOARD_ENTRY_MAX_BYTES));
+        record_board(&mut proof, &board, CopyIdentity::Other);
+        record_weak_key(&mut proof, &board);
+        assert_eq!(Vec::from_iter(proof.stray_boards.iter().map(String::len)), [BOARD_ENTRY_MAX_BYTES]);
+        assert!(proof.stray_boards[0].ends_with(MIRROR_WEAK_KEY_SUFFIX));
+
+        record_board(&mut proof, &board, CopyIdentity::Same);
+        assert!(proof.stray_boards.is_empty());
     }
 
     #[test]

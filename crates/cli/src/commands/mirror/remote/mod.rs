@@ -32,7 +32,7 @@ use self::{
 };
 use super::machine::{cannot_stage, sync_disks, temp_dir_in_memory};
 use crate::terminal::{console::Console, text::clean};
-use client::Error;
+use client::{Error, Kind};
 
 const PROBE_NAME: &str = ".rusty-kv-mirror";
 const PROBE_TEXT: &str = "rusty-kv mirror writes this file to test the remote. You can delete it.\n";
@@ -71,10 +71,12 @@ pub struct Remote {
     session: Option<Session>,
     part_writer: PartWriter,
     access: Cell<RemoteAccess>,
+    /// The name of the `crypt` remote, if anybody has its key.
+    weak_remote: Option<String>,
 }
 
 impl Remote {
-    /// Sets up the destination `to` without contacting it, and warns if its encryption key is weak. Fails if
+    /// Sets up the destination `to` without contacting it, and warns if its password is short. Fails if
     /// rclone is missing, or rejects `bwlimit`. Without a `config`, rclone chooses its configuration file.
     pub async fn new(
         to: String,
@@ -83,10 +85,10 @@ impl Remote {
         console: &Console,
     ) -> Result<Remote, Error> {
         let (rclone, destination) = Rclone::find(to, bwlimit, config).await?;
-        if let Some(name) = &destination.weak_remote {
+        if let Some(name) = &destination.short_password_remote {
             console.warn(&format!(
-                "rusty-kv: warning: the remote {} has a weak key, so others may be able to read the copy: its password \
-                 is short, or was stored without --obscure. See docs/upgrading.md#replace-a-weak-key",
+                "rusty-kv: warning: the remote {} may have a weak key, which others could guess: its password is \
+                 short, or was stored without --obscure. See docs/upgrading.md#replace-a-weak-key",
                 clean(name)
             ));
         }
@@ -94,7 +96,28 @@ impl Remote {
         let server = destination.file_server;
         let session = (server.is_some() || rclone.disk.is_some())
             .then(|| Session::new(rclone.root(), rclone.command(), rclone.disk.clone(), server));
-        Ok(Remote { rclone, session, part_writer: PartWriter::default(), access: RemoteAccess::Read.into() })
+        Ok(Remote {
+            rclone,
+            session,
+            part_writer: PartWriter::default(),
+            access: RemoteAccess::Read.into(),
+            weak_remote: destination.weak_remote,
+        })
+    }
+
+    /// Fails if anybody has the encryption key. No file of the cluster may be sent then, but the copy may be
+    /// read.
+    pub fn check_key(&self) -> Result<(), Error> {
+        let Some(name) = &self.weak_remote else { return Ok(()) };
+        Err(Error::new(
+            Kind::Rejected,
+            format!(
+                "the remote {} has a weak key, with which anybody can read the copy, so no file is sent: its \
+                 password is very short, or was stored without --obscure",
+                clean(name)
+            ),
+            "make a new copy with a new password, and then end this mirror: docs/upgrading.md#replace-a-weak-key",
+        ))
     }
 
     /// Checks the destination, and returns its session if it has one.

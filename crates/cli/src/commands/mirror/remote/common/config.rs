@@ -7,7 +7,9 @@ use std::{collections::HashMap, path::PathBuf};
 const WRAPPERS_MAX: usize = 16;
 /// rclone stores a password in base64, after a nonce of this size.
 const NONCE_BYTES: usize = 16;
-const PASSWORD_MIN_BYTES: usize = 8;
+/// Anybody can try all passwords that are shorter than this.
+const PASSWORD_MIN_BYTES: usize = 5;
+const PASSWORD_ADVISED_BYTES: usize = 8;
 
 /// The output of `rclone config dump`: the settings of each remote, by its name.
 pub type Remotes = HashMap<String, HashMap<String, String>>;
@@ -25,8 +27,10 @@ pub enum FileServer {
 pub struct Destination {
     /// Where the files end up, if that is on this machine.
     pub local_folder: Option<PathBuf>,
-    /// The name of a `crypt` remote whose key can be guessed.
+    /// The name of a `crypt` remote with a *weak key*, which anybody has or can find by trying all.
     pub weak_remote: Option<String>,
+    /// The name of a `crypt` remote whose password is longer than that, but may be guessed.
+    pub short_password_remote: Option<String>,
     /// The protocol of the innermost remote; `None` if that is no file server.
     pub file_server: Option<FileServer>,
 }
@@ -54,8 +58,14 @@ impl Destination {
                 Some("ftp") => Some(FileServer::Ftp),
                 _ => None,
             };
-            if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
-                destination.weak_remote = Some(name.into());
+            if backend == Some("crypt") {
+                match secret_bytes(setting("password"), setting("password2")) {
+                    Some(..PASSWORD_MIN_BYTES) => destination.weak_remote = Some(name.into()),
+                    Some(PASSWORD_MIN_BYTES..PASSWORD_ADVISED_BYTES) => {
+                        destination.short_password_remote = Some(name.into());
+                    }
+                    _ => {}
+                }
             }
 
             to = if backend == Some("local") {
@@ -110,11 +120,18 @@ pub fn join(to: &str, path: &str) -> String {
     if is_root || to.ends_with('/') { format!("{to}{path}") } else { format!("{to}/{path}") }
 }
 
-/// Returns whether a stored password decodes to fewer than `PASSWORD_MIN_BYTES`. That can happen to a long
-/// one: without `--obscure`, rclone takes 22 or more letters for the stored form, and most of them for the
-/// nonce.
-fn is_weak(stored_password: &str) -> bool {
-    stored_password.len() * 6 / 8 < NONCE_BYTES + PASSWORD_MIN_BYTES
+/// Returns from how many secret bytes `crypt` derives its key, given its stored password and salt. `None`
+/// means that rclone has no usable password in these settings.
+///
+/// A long password can leave few: without `--obscure`, rclone takes 22 or more letters for the stored form,
+/// and most of them for the nonce.
+fn secret_bytes(password: Option<&str>, salt: Option<&str>) -> Option<usize> {
+    let decoded_bytes = |stored: &str| (stored.len() * 6 / 8).checked_sub(NONCE_BYTES);
+    match password.and_then(decoded_bytes)? {
+        // The key of an empty password is all zeros, whatever the salt.
+        0 => Some(0),
+        bytes => Some(bytes + salt.and_then(decoded_bytes).unwrap_or(0)),
+    }
 }
 
 #[cfg(test)]
@@ -133,12 +150,28 @@ mod tests {
 
     #[test]
     fn weak_key_and_local_folder_are_found_behind_wrappers() {
-        let weak = [22, 31, 32].map(|letters| destination("outer:cams", letters).weak_remote);
-        assert_eq!(weak, [Some("secret".into()), Some("secret".into()), None]);
+        let secret = || Some("secret".to_owned());
+        let findings = [22, 27, 28, 31, 32]
+            .map(|letters| destination("outer:cams", letters))
+            .map(|found| (found.weak_remote, found.short_password_remote));
+        assert_eq!(
+            findings,
+            [(secret(), None), (secret(), None), (None, secret()), (None, secret()), (None, None)]
+        );
         assert_eq!(destination("outer:cams", 32).local_folder, Some("/mnt/usb/cams".into()));
         assert_eq!(destination(":local:/mnt/usb", 32).local_folder, Some("/mnt/usb".into()));
         assert_eq!(destination("circle:", 22), Destination::default());
         assert_eq!(destination("unknown:", 22), Destination::default());
+    }
+
+    #[test]
+    fn salt_helps_only_a_password_that_is_not_empty() {
+        let is_weak = |password_letters, salt_letters| {
+            let [password, salt] = [password_letters, salt_letters].map(|letters| "x".repeat(letters));
+            let to = format!(":crypt,remote=/mnt,password={password},password2={salt}:");
+            Destination::of(&to, &Remotes::new()).weak_remote.is_some()
+        };
+        assert_eq!([is_weak(22, 40), is_weak(23, 22), is_weak(23, 40)], [true, true, false]);
     }
 
     #[test]
