@@ -82,9 +82,10 @@ pub fn written(metadata: Option<&Metadata>) -> WallTime {
     metadata.map_or(WallTime::default(), |metadata| metadata.written)
 }
 
-/// Converts a time to an S3 timestamp, saturating at the year 9999.
+/// Converts a time to an S3 timestamp, saturating at the year 9999. It has whole seconds, like an HTTP date,
+/// because clients compare the times in listings with those in headers.
 pub fn date(time: WallTime) -> Timestamp {
-    (SystemTime::UNIX_EPOCH + Duration::from_millis(time.ms.min(DATE_MAX_MS))).into()
+    (SystemTime::UNIX_EPOCH + Duration::from_secs(time.ms.min(DATE_MAX_MS) / 1_000)).into()
 }
 
 /// The conditional headers of a read, or of the source of a copy.
@@ -127,12 +128,10 @@ impl ReadConditions {
     /// Evaluates the conditions for an object. A condition on the ETag overrides its counterpart on the date.
     pub fn evaluate(&self, etag: &ETag, written: WallTime) -> ConditionResult {
         let is_newer = |than: &Timestamp| {
-            // HTTP dates have whole seconds.
-            let second = WallTime { ms: written.ms / 1_000 * 1_000, ..written };
             if is_plausible(written) {
-                date(second) > *than
+                date(written) > *than
             } else {
-                written.ms == 0 || date(second) != *than
+                written.ms == 0 || date(written) != *than
             }
         };
 
@@ -406,6 +405,14 @@ mod tests {
         for name in ["if-modified-since", "if-unmodified-since"] {
             assert_eq!(evaluate(&[(name, "yesterday")], true), ConditionResult::Fine);
         }
+    }
+
+    #[test]
+    fn listings_have_whole_seconds() {
+        let mut text = Vec::new();
+        let time = WallTime { ms: 1_797_768_000_999, is_certain: true };
+        date(time).format(TimestampFormat::DateTime, &mut text).unwrap();
+        assert_eq!(text, b"2026-12-20T12:00:00.000Z");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use e2e::web::{AccessKey, Program, Request};
 use e2e::{Cluster, Discovery};
 
 use super::failover::{beside, survives_leader_kill};
-use super::files::{assert_same, export_authority, write};
+use super::files::{assert_same, date, export_authority, write};
 
 pub const BOTO3_CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/boto3_client.py");
 /// Time for Python to start and begin writing.
@@ -69,6 +69,8 @@ async fn aws_cli() {
         assert_same(&home.join("film back.mp4"), &home.join("film.mp4"));
         run_ok(&["s3", "sync", "s3://photos/folder", &format!("back by {scheme}")]);
         assert_same(&home.join(format!("back by {scheme}")), &home.join("folder"));
+        let exact = ["s3", "sync", "--exact-timestamps", "s3://photos/folder", &format!("back by {scheme}")];
+        assert_eq!(run_ok(&exact), "", "nothing has changed");
 
         let once =
             ["s3api", "put-object", "--bucket=photos", "--key=once", "--if-none-match=*", "--body=film.mp4"];
@@ -106,8 +108,10 @@ async fn s3cmd() {
     let address = cluster.nodes[0].http_address();
     let settings = format!(
         "[default]\naccess_key = {}\nsecret_key = {}\nhost_base = {address}\nhost_bucket = {address}\n\
-         use_https = False\n",
-        key.id, key.secret
+         ca_certs_file = {}\n",
+        key.id,
+        key.secret,
+        export_authority(&cluster, &home.join("ca.pem")).display()
     );
     fs::write(home.join(".s3cfg"), settings).unwrap();
 
@@ -145,6 +149,9 @@ async fn prepared(cluster: &Cluster) -> AccessKey {
 fn fill(home: &Path) {
     write(&home.join("film.mp4"), 0, 20_000_000);
     for (seed, name) in (1..).zip(["a/picture 1.jpg", "a/picture 2.jpg", "b/picture 3.jpg"]) {
-        write(&home.join("folder").join(name), seed, seed * 100_000);
+        let path = home.join("folder").join(name);
+        write(&path, seed, seed * 100_000);
+        // aws sends a file again if it was modified in the second of its upload.
+        date(&path, seed);
     }
 }
