@@ -181,7 +181,7 @@ impl WebPage {
                 Ok(json(&uploads::upload(store, &params, &request.headers, body).await?))
             }
             (&Method::POST, "/-/move") => changes::move_to_album(store, &params).await,
-            (&Method::POST, "/-/share") => share::create(store, &params).await,
+            (&Method::POST, "/-/share") => share::create(&self.thumbnails, store, &params).await,
             (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params).await?)),
             _ => Err(PageError::wrong()),
         }

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 
 use super::session::{COUNTS, DAYS, PageSession, fill};
 use crate::pictures::archives::{entries, names, require_readers};
-use crate::pictures::png::view;
+use crate::pictures::png::{plain, view};
 
-const LINK: &str = "return document.querySelector('dialog[open] input').value";
+const LINK: &str = "return document.querySelector('dialog[open] input[readonly]').value";
+const JPEG_START: &[u8] = b"\xff\xd8";
 
 fn parsed(response: Response) -> Value {
     serde_json::from_slice(&response.expect("200").body).unwrap()
@@ -88,12 +89,24 @@ async fn pictures_are_selected_and_taken_out() {
 
     session.browser.click(&tile(16), "").await;
     session.browser.click(".tools button", "Share").await;
-    session.browser.has("dialog", "It works until").await;
-    session.browser.has("dialog", "may contain the location").await;
+    for is_original in [false, true] {
+        session.browser.has("dialog", "It works until").await;
+        let link = session.browser.run(LINK, &[]).await;
+        let path = link.as_str().unwrap().strip_prefix(&format!("http://{}/", endpoint.address)).unwrap();
+        let body = endpoint.request("GET", path).send().await.unwrap().expect("200").body;
+        assert_eq!((body == view(16, 0), body.starts_with(JPEG_START)), (is_original, !is_original));
+        session.browser.click("dialog label", "Share the original").await;
+    }
     session.screenshot("share").await;
-    let link = session.browser.run(LINK, &[]).await;
-    let path = link.as_str().unwrap().strip_prefix(&format!("http://{}/", endpoint.address)).unwrap();
-    assert!(endpoint.request("GET", path).send().await.unwrap().expect("200").body == view(16, 0));
+    session.browser.click("dialog button", "Close").await;
+
+    endpoint.put("cams/notes.txt", "text").await.unwrap().expect("200");
+    session.browser.go(&format!("http://{}/?file=cams/notes.txt", endpoint.address)).await;
+    session.browser.click(".tools button", "Share").await;
+    session.browser.has("dialog", "only be shared as the original").await;
+    assert_eq!(session.browser.run(LINK, &[]).await, "");
+    session.browser.click("dialog label", "Share the original").await;
+    session.browser.has("dialog", "It works until").await;
     session.browser.click("dialog button", "Close").await;
     session.ends().await;
     cluster.assert_no_panics();
@@ -160,7 +173,7 @@ async fn a_link_gives_one_file_until_it_ends() {
 
     let share = async |key, seconds: u64| {
         let request = about(&owner, "-/share", FILE).await.query("seconds", &seconds.to_string());
-        request.with_password(key).send().await.unwrap()
+        request.query("original", "true").with_password(key).send().await.unwrap()
     };
     let token = async |key, seconds| parsed(share(key, seconds).await)["token"].as_str().unwrap().to_owned();
     let link = |method, token: &str, file: &str| owner.request(method, &format!("-/shared/{token}/{file}"));
@@ -192,5 +205,39 @@ async fn a_link_gives_one_file_until_it_ends() {
 
     owner.put(FILE, "private").await.unwrap().expect("200");
     assert_eq!(status(&week).await, 404);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_link_to_a_picture_gives_no_metadata() {
+    const FILE: &str = "photos/room.png";
+    const PLACE: &[u8] = b"48,8.2447N";
+
+    let cluster = Cluster::new("pictures-rendition", 1, Discovery::Alone).serving_http().formed().await;
+    let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+    cluster.bucket("photos").await;
+    let share = async || {
+        let request = about(&owner, "-/share", FILE).await.query("seconds", "600");
+        request.with_password(&owner.key).send().await.unwrap()
+    };
+
+    // Values below and above 64 KiB.
+    for picture in [plain(4, 3, [90; 3]), view(12, 0)] {
+        owner.put(FILE, [&picture, PLACE].concat()).await.unwrap().expect("200");
+        let token = parsed(share().await)["token"].take();
+        let link = || owner.request("GET", &format!("-/shared/{}/{FILE}", token.as_str().unwrap()));
+        for request in [link(), link().query("original", "true"), link().header("range", "bytes=1-")] {
+            let body = request.send().await.unwrap().expect("200").body;
+            assert!(body.starts_with(JPEG_START) && !body.windows(PLACE.len()).any(|bytes| bytes == PLACE));
+        }
+
+        owner.put(FILE, plain(4, 3, [10; 3])).await.unwrap().expect("200");
+        assert_eq!(link().send().await.unwrap().status, 404);
+    }
+
+    owner.put(FILE, PLACE).await.unwrap().expect("200");
+    let refusal = share().await;
+    assert!(refusal.status != 200 && refusal.text().contains("only the original"), "{}", refusal.text());
     cluster.assert_no_panics();
 }
