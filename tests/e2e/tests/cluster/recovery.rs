@@ -247,8 +247,11 @@ async fn majority_is_found_at_the_configured_peers() {
 
     let args = ["cluster", "recover", "--accept-loss", "--yes", cluster.name()];
     let mut recover = client_command(cluster.path(), &args);
-    recover.arg("--data-dir").arg(data_dir).env("RUSTY_KV_CLUSTER_PEERS", cluster.addresses());
+    recover.arg("--data-dir").arg(data_dir);
+    let refusal = expect_exit(&recover.output().unwrap(), 5);
+    assert!(refusal.contains("may still be running"), "{refusal}");
 
+    recover.env("RUSTY_KV_CLUSTER_PEERS", cluster.addresses());
     let refusal = expect_exit(&recover.output().unwrap(), 5);
     assert!(refusal.contains("has a leader"), "{refusal}");
 }

@@ -4,7 +4,7 @@
 //!   the work, on the survivor's machine.
 //! - While a majority answers as one cluster with a leader, nothing is lost and nothing is recovered. The
 //!   node's own directory names the cluster and the last addresses of its members. Those that it lacks come
-//!   from mDNS, `cluster.peers` and `--addr`. A member whose address none of these has counts as gone.
+//!   from mDNS, `cluster.peers` and `--addr`. If there is no address at all, nobody counts as gone.
 //! - The node of this machine is stopped meanwhile, so it is normal if no node answers.
 //! - If a node that answers holds more, it is better to recover from that one. What is unknown never counts as
 //!   less: neither unreadable data, nor a node that turns this machine away.
@@ -33,8 +33,8 @@ use client::{
     view::{ClusterView, Verdict, quorum, short_id},
 };
 use comparison::{
-    DataExtent, OldMember, better_node, better_node_error, lost_values_error, obstacle_error, old_members,
-    turned_away_error, unknown_reach_error,
+    DataExtent, OldMember, better_node, better_node_error, lost_values_error, nobody_asked_error,
+    obstacle_error, old_members, turned_away_error, unknown_reach_error,
 };
 use proto::v1::Reason;
 use serde::Serialize;
@@ -126,7 +126,8 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
         if let Some(error) = better_node_error(&nodes, &own) {
             return Err(error);
         }
-        if let Some(error) = unknown_reach_error(&nodes, &own).or_else(|| lost_values_error(&nodes, &own)) {
+        let doubt = unknown_reach_error(&nodes, &own).or_else(|| lost_values_error(&nodes, &own));
+        if let Some(error) = doubt.or_else(|| nobody_asked_error(&survey, &own)) {
             return refuse(error);
         }
     }

@@ -161,6 +161,17 @@ pub(super) fn lost_values_error(nodes: &[OldMember], own: &StoppedNode) -> Optio
     Some(Error::new(Kind::Rejected, message, format!("{}; or add --even-if-behind", where_else(nodes))))
 }
 
+/// Returns an error if there are other members, but no address at which to ask for them. They may be running.
+pub(super) fn nobody_asked_error(survey: &Survey, own: &StoppedNode) -> Option<Error> {
+    (own.lacks_addresses() && survey.answers.is_empty() && survey.silent.is_empty()).then(|| {
+        Error::new(
+            Kind::Rejected,
+            "the addresses of the other members are unknown, so they may still be running",
+            "name them with --addr; or add --even-if-behind if you are sure that they are gone",
+        )
+    })
+}
+
 /// Says what to do instead of recovering from this machine's node.
 fn where_else(nodes: &[OldMember]) -> String {
     match better_node(nodes, Reach::Nowhere) {
