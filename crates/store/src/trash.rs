@@ -254,7 +254,7 @@ impl Handle {
         self.change_bucket(BucketChange::SetTrash { name, keep_s, may_shorten }).await
     }
 
-    /// Creates a bucket with the default trash, as is done for all buckets that rusty-kv creates by itself.
+    /// Creates a bucket with the default trash, as all buckets get unless their creator declines it.
     /// Returns false if the bucket exists already.
     pub async fn create_bucket_with_trash(&self, name: &str) -> Result<bool> {
         let is_new = self.create_bucket(name).await?;

@@ -55,7 +55,7 @@ pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Re
         return Ok(response);
     }
 
-    match store.create_bucket(&name).await {
+    match store.create_bucket_with_trash(&name).await {
         Ok(_) => Ok(response),
         Err(Error::TooMany) => {
             Err(s3_error!(TooManyBuckets, "the cluster has the maximum number of buckets"))

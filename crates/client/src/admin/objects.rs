@@ -25,12 +25,12 @@ pub struct NewAccessKey {
 }
 
 impl Client {
-    /// Creates a bucket. Returns false if it already existed.
+    /// Creates a bucket with a trash of 7 days. Returns false if it already existed.
     pub async fn create_bucket(&self, name: &str) -> Result<bool, Error> {
-        self.create_bucket_with(name, false).await.map(|response| response.created)
+        self.create_bucket_with(name, true).await.map(|response| response.created)
     }
 
-    /// Creates a bucket like [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days.
+    /// Creates a bucket like [`Client::create_bucket`]. Without `with_trash`, its deletions are final.
     pub async fn create_bucket_with(
         &self,
         name: &str,

@@ -632,3 +632,20 @@ async fn http_and_ftp_requests_are_counted_once() {
     assert_eq!((reads, uploads), (2.0, 2.0));
     assert!((3.0..6.0).contains(&writes), "{writes} writes; the node may add one of its own");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn buckets_of_ftp_and_s3_clients_have_a_trash() {
+    let cluster = Cluster::new("ftp-trash", 1, Discovery::Alone).serving_http().serving_ftp().formed().await;
+    let key = cluster.access_key("laptop", &[]).await;
+    let endpoint = cluster.endpoints(&key).remove(0);
+    Ftp::login(&cluster, &key).command("MKD /by-ftp", 257);
+    endpoint.put("by-s3", "").await.unwrap().expect("200");
+
+    for name in ["by-ftp/a", "by-s3/a"] {
+        endpoint.put(name, ORIGINAL).await.unwrap().expect("200");
+        endpoint.send(endpoint.request("DELETE", name)).await.unwrap().expect("204");
+        cluster.cli(&["trash", "restore", name], 0);
+        assert_eq!(endpoint.get(name).await.unwrap().expect("200").body, ORIGINAL);
+    }
+}
