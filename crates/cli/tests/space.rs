@@ -210,7 +210,7 @@ fn bucket_that_is_created_again_gets_a_line_for_its_rules() {
     let rules = BucketRules { keep_s: 7_200, max_bytes: 1_500_000, when_full: WhenFull::DeleteOldest.into() };
     for (last_rules, advice) in [
         (Some(rules), "rusty-kv bucket set gone --keep 2h --max 1500kB --when-full delete-oldest\n"),
-        (Some(BucketRules::default()), "it had none"),
+        (Some(BucketRules::default()), "created again\n"),
         (None, "if it had any"),
     ] {
         let card = Card::new();
@@ -219,7 +219,7 @@ fn bucket_that_is_created_again_gets_a_line_for_its_rules() {
         assert_says(&card.run("trash restore gone/ --dry-run", 0), &["would be created again", advice]);
 
         card.node.state.trashes.lock().unwrap().room = Some(0);
-        assert_says(&card.run("trash restore gone/", 5), &["was created again, with no rules", advice]);
+        assert_says(&card.run("trash restore gone/", 5), &["was created again", advice]);
         assert!(!card.run("trash restore gone/", 5).contains("created"));
     }
 }

@@ -27,11 +27,13 @@ impl Retention {
     }
 }
 
+/// Describes a bucket that returns from the trash with only some of its rules.
+pub const SOME_RULES_OFF: &str = "without the rules that could delete or refuse its files";
+
 /// Returns advice on how to restore the rules of a deleted bucket. `last_rules` is `None` if they are
 /// unknown.
 pub fn lost_rules_advice(name: &str, last_rules: Option<Retention>) -> String {
     match last_rules.map(Retention::options) {
-        Some(options) if options.is_empty() => "it had none when it was deleted".into(),
         Some(options) => format!("to set those that it had: rusty-kv bucket set {name} {options}"),
         None => format!(
             "if it had any, set them again, such as for a camera: rusty-kv bucket set {name} --when-full delete-oldest"

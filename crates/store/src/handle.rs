@@ -296,10 +296,20 @@ impl Handle {
         media: Option<Vec<(u16, Media)>>,
         blob: Option<&mut ConfirmedBlob>,
     ) -> Result<Outcome> {
+        self.commit_as(self.principal.check_admin().is_ok(), operation, media, blob).await
+    }
+
+    /// Like [`Handle::commit_with_media`], but the caller says whether the operation counts as an admin's.
+    pub(crate) async fn commit_as(
+        &self,
+        is_admin: bool,
+        operation: Operation,
+        media: Option<Vec<(u16, Media)>>,
+        blob: Option<&mut ConfirmedBlob>,
+    ) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
         require_level(self.node(), operation.spec().level).await?;
 
-        let is_admin = self.principal.check_admin().is_ok();
         let origin = Some(Origin { actor: self.principal.actor(), is_admin, at: clock::now(), media });
 
         let session = match self.route {

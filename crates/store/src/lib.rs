@@ -46,6 +46,7 @@ mod principal;
 mod read;
 mod receivers;
 mod recently_trashed;
+mod restore_bucket;
 mod restore_folder;
 mod secrets;
 mod trash;

@@ -296,7 +296,7 @@ impl Handle {
             .await?;
 
         if existing.is_none() && entries.iter().any(Result::is_ok) {
-            self.create_bucket(bucket).await?;
+            self.restore_bucket(bucket).await?;
             self.barrier().await?;
         }
 

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 
 use hyper::Response;
-use rules::cli_values::{Retention, lost_rules_advice};
+use rules::cli_values::{Retention, SOME_RULES_OFF, lost_rules_advice};
 use s3s::Body;
 use serde::Serialize;
 use store::{
@@ -43,7 +43,7 @@ struct ShownEntry {
     /// Who deleted the file.
     by: String,
     may_restore: bool,
-    /// If the bucket is deleted, a warning that a restore creates it again without rules.
+    /// If the bucket is deleted, a warning that a restore does not bring back all its rules.
     rules_warning: Option<String>,
 }
 
@@ -98,23 +98,26 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     Ok(json(&TrashPage { entries, next: page.next.map(|id| id.to_string()) }))
 }
 
-/// Maps each deleted bucket that has a trash to a warning that a restore does not bring back its rules.
+/// Maps each deleted bucket that would not get all its rules back to a warning.
 ///
 /// The page shows the warning in advance, because even a restore that fails may create the bucket.
 fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
     let mut warnings = HashMap::new();
-    for Trash { name, last_rules, .. } in view.trashes()? {
-        if store::visible(view.bucket(&name))?.is_some() {
+    for trash in view.trashes()? {
+        if store::visible(view.bucket(&trash.name))?.is_some()
+            || trash.last_rules == Some(view.returning_rules(&trash, store::now())?)
+        {
             continue;
         }
 
+        let Trash { name, last_rules, .. } = trash;
         let last_rules = last_rules.map(|rules| Retention {
             keep_s: rules.keep_s.unwrap_or(0),
             max_bytes: rules.max_bytes.unwrap_or(0),
             deletes_oldest: rules.when_full == WhenFull::DeleteOldest,
         });
         let advice = lost_rules_advice(&name, last_rules);
-        let warning = format!("A restore creates the bucket {name} again, with no rules; {advice}");
+        let warning = format!("A restore creates the bucket {name} again, {SOME_RULES_OFF}; {advice}");
         warnings.insert(name, warning);
     }
     Ok(warnings)

@@ -198,8 +198,8 @@ async fn pictures_are_seen_and_come_back_together() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
-async fn rules_of_a_deleted_bucket_are_named() {
-    const COMMAND: &str = "rusty-kv bucket set cams --keep 30d --when-full delete-oldest";
+async fn rules_that_a_deleted_bucket_does_not_get_back_are_named() {
+    const COMMAND: &str = "rusty-kv bucket set cams --keep 30d --max 1B --when-full delete-oldest";
     let cluster = Cluster::new("pictures-trash-rules", 1, Discovery::Alone).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
     cluster.bucket("cams").await;
@@ -208,6 +208,7 @@ async fn rules_of_a_deleted_bucket_are_named() {
         cluster.cli(&["set", name, name], 0);
         cluster.cli(&["rm", name], 0);
     }
+    cluster.cli(&["bucket", "set", "cams", "--max", "1B", "--yes"], 0);
     cluster.cli(&["bucket", "delete", "cams"], 0);
 
     let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;

@@ -1,7 +1,7 @@
 //! Warns of what a restore cannot bring back: purged files and versions, and the rules of a deleted bucket.
 
 use proto::v1::{BucketRules, BucketTrash, PurgedFiles};
-use rules::cli_values::lost_rules_advice;
+use rules::cli_values::{SOME_RULES_OFF, lost_rules_advice};
 use transfer::bucket_rules::retention_of;
 
 use crate::terminal::{
@@ -71,11 +71,28 @@ impl VersionGaps {
     }
 }
 
-/// Returns the warning that a deleted bucket is recreated without rules, with advice on setting them.
-/// `last_rules` is `None` if its former rules are unknown.
-pub fn created_warning(bucket: &str, last_rules: Option<BucketRules>, is_dry_run: bool) -> String {
+/// Says that a deleted bucket is created again, and how to set the rules that it does not get back.
+///
+/// `last_rules` is `None` if its former rules are unknown, and `rules` if its new ones are, as in a dry run.
+pub fn created_warning(
+    bucket: &str,
+    last_rules: Option<BucketRules>,
+    rules: Option<BucketRules>,
+    is_dry_run: bool,
+) -> String {
     let name = quote(&clean(bucket));
-    let advice = lost_rules_advice(&name, last_rules.map(retention_of));
     let verb = if is_dry_run { "would be" } else { "was" };
-    format!("rusty-kv: warning: the bucket {name} {verb} created again, with no rules\n  {advice}")
+    let created = format!("the bucket {name} {verb} created again");
+
+    let options = |rules| retention_of(rules).options();
+    match last_rules.map(options) {
+        Some(last) if last.is_empty() => format!("rusty-kv: {created}"),
+        Some(last) if rules.map(options).as_ref() == Some(&last) => {
+            format!("rusty-kv: {created}, with its rules: {last}")
+        }
+        _ => {
+            let advice = lost_rules_advice(&name, last_rules.map(retention_of));
+            format!("rusty-kv: warning: {created}, {SOME_RULES_OFF}\n  {advice}")
+        }
+    }
 }

@@ -257,12 +257,13 @@ impl<'a> TrashRestorer<'a> {
     /// because the next run would find that the bucket exists, and would not warn.
     async fn report_created(&mut self, name: &str, results: &[RestoredEntry]) {
         let Some(&last_rules) = self.deleted_buckets.get(name) else { return };
-        let is_created = results.iter().any(|result| result.changed)
-            || buckets_for_hint(self.client).await.iter().flatten().any(|bucket| bucket.name == name);
-        if is_created {
+        let buckets = buckets_for_hint(self.client).await.unwrap_or_default();
+        let created = buckets.iter().find(|bucket| bucket.name == name);
+        if created.is_some() || results.iter().any(|result| result.changed) {
             self.deleted_buckets.remove(name);
-            self.spinner
-                .print_above(|| self.console.warn(&created_warning(name, last_rules, self.args.dry_run)));
+            let rules = created.and_then(|bucket| bucket.rules);
+            let warning = created_warning(name, last_rules, rules, self.args.dry_run);
+            self.spinner.print_above(|| self.console.warn(&warning));
         }
     }
 
