@@ -206,6 +206,16 @@ fn dry_run_counts_a_renamed_file_once() {
 }
 
 #[test]
+fn dry_run_names_a_file_that_is_withheld() {
+    let card = Card::new();
+    card.set_entries([entry("cams/1.jpg", 1), TrashEntry { withheld: true, ..entry("cams/2.jpg", 1) }]);
+    assert_says(
+        &card.run("trash restore cams/ --dry-run", 0),
+        &["cannot restore cams/2.jpg: somebody else", "would restore 1 file"],
+    );
+}
+
+#[test]
 fn bucket_that_is_created_again_gets_a_line_for_its_rules() {
     let rules = BucketRules { keep_s: 7_200, max_bytes: 1_500_000, when_full: WhenFull::DeleteOldest.into() };
     for (last_rules, advice) in [

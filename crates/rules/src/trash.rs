@@ -4,6 +4,10 @@
 //! chosen, so that a second run does not bring back an older version. `trash restore` and the web page both
 //! follow this rule.
 
+/// Why a restricted login or access key cannot restore an entry.
+pub const WITHHELD: &str =
+    "somebody else has deleted or moved it, so restoring it needs a login or access key without a prefix";
+
 /// The properties of a trash entry on which the choice depends.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryState {

@@ -78,6 +78,15 @@ impl Principal {
         }
     }
 
+    /// Returns whether a recorded write was the principal's own. An unknown actor could be anybody.
+    pub(crate) fn is_actor(&self, actor: &Actor) -> bool {
+        match (self, actor) {
+            (Principal::Key(credential), Actor::AccessKey { id, .. }) => credential.id == *id,
+            (Principal::Caller(caller), Actor::Login(id)) => caller.login() == Some(*id),
+            _ => false,
+        }
+    }
+
     /// Returns the prefix to scan for a listing of `prefix`, or fails if the principal may not read it. For
     /// an access key, a wider listing is narrowed to the key's own prefix.
     pub fn readable<'a>(&'a self, prefix: &'a [u8]) -> Result<&'a [u8]> {

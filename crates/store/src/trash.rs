@@ -1,8 +1,12 @@
 //! Lists, restores and purges the entries of the buckets' trashes.
 //!
-//! An *entry* is a value that was deleted, replaced or moved away from its key, and has the permissions of
-//! that key. A value that a key has now is *live*. Only an admin may purge entries, or shorten the time for
-//! which a trash keeps them.
+//! An *entry* is a value that was deleted, replaced or moved away from its key. A value that a key has now is
+//! *live*.
+//!
+//! - Whoever may read a key sees its entries in listings.
+//! - Whoever may change all keys gets the contents of all entries. From anybody else, the contents of other
+//!   people's entries are *withheld*: a file may have been deleted or moved in order to hide it from them.
+//! - Only an admin may purge entries, or shorten the time for which a trash keeps them.
 
 use node::{auth::LOCAL_ID_MAX, media, retention::Admission};
 use proto::v1::{Outcome, Reason};
@@ -49,6 +53,8 @@ pub struct TrashedFile {
     /// Whether the value was moved to another key, rather than deleted or replaced.
     pub is_moved: bool,
     pub is_restored: bool,
+    /// Whether the principal can neither restore the value nor see its thumbnail.
+    pub is_withheld: bool,
     /// If the versions just before this one were purged for space, the time when the last of them was
     /// replaced.
     pub gap_until: Option<WallTime>,
@@ -109,20 +115,13 @@ impl View<'_> {
         page.into_iter().map(|entry| self.to_trashed_file(entry)).collect()
     }
 
-    /// Returns the value of an entry, even if its bucket is gone. The principal must be allowed to read both
-    /// the entry's key and the key to which the value was last moved.
+    /// Returns the value of an entry, even if its bucket is gone. A withheld one is not found.
     pub fn trashed_object(self, bucket: &str, id: u64) -> Result<Object> {
         self.principal.check_any(Access::Read)?;
         self.principal.check_bucket(bucket)?;
         let entry = state::trash_entry(self.state, bucket, id)?.ok_or(Error::NotFound)?;
         self.principal.check(Access::Read, &entry.key)?;
-
-        // If the last key is unknown, it could be any key of the bucket.
-        let last_key = match state::whereabouts(self.state, &entry)? {
-            Whereabouts::LiveAt(key) | Whereabouts::DeletedFrom(key) => key,
-            Whereabouts::Unknown => format!("{bucket}/").into_bytes(),
-        };
-        if !self.principal.may(Access::Read, &last_key) {
+        if self.is_withheld(&entry)? {
             return Err(Error::NotFound);
         }
 
@@ -134,6 +133,23 @@ impl View<'_> {
 
         let key = Key::new(entry.key).map_err(|_| Error::NotFound)?;
         Ok(Object { key, record, rules: BucketRules::default() })
+    }
+
+    /// Returns whether the principal must not get the contents of an entry.
+    ///
+    /// That includes its own entry if somebody else has taken the file away since. Otherwise the entry of an
+    /// earlier rename would give the file back.
+    fn is_withheld(self, entry: &TrashEntry) -> Result<bool> {
+        if self.principal.may(Access::Change, b"") {
+            return Ok(false);
+        }
+        let is_own = self.principal.is_actor(&entry.by)
+            && match state::whereabouts(self.state, entry)? {
+                Whereabouts::LiveAt(key) => self.principal.may(Access::Read, &key),
+                Whereabouts::DeletedBy(actor) => self.principal.is_actor(&actor),
+                Whereabouts::Unknown => false,
+            };
+        Ok(!is_own)
     }
 
     /// Describes an entry for the principal. The caller must have checked that the principal may read its
@@ -150,6 +166,7 @@ impl View<'_> {
 
         Ok(TrashedFile {
             kind,
+            is_withheld: self.is_withheld(&entry)?,
             id: entry.id,
             size: entry.head.meta.size,
             revision: entry.head.meta.modified,
@@ -191,6 +208,9 @@ impl View<'_> {
     fn restorable(self, bucket: &str, id: u64) -> Result<Result<(TrashEntry, Value), RestoreOutcome>> {
         let Some(entry) = state::trash_entry(self.state, bucket, id)? else { return Ok(Err(GONE)) };
         self.principal.check(Access::Change, &entry.key)?;
+        if self.is_withheld(&entry)? {
+            return Ok(Err(RestoreOutcome::Failed(rules::trash::WITHHELD)));
+        }
 
         let now = state::expiry_time(self.state)?;
         Ok(match state::trashed_record(self.state, &entry) {

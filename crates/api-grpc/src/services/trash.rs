@@ -131,6 +131,7 @@ fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
         hidden: entry.is_hidden,
         moved: entry.is_moved,
         restored: entry.is_restored,
+        withheld: entry.is_withheld,
         gap_until: entry.gap_until.map(time_to_wire),
     }
 }

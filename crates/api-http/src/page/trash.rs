@@ -92,7 +92,7 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         kind: entry.kind,
         deleted_ms: media_probe::is_plausible(entry.deleted).then_some(entry.deleted.ms),
         by: entry.by,
-        may_restore: store.principal().may(Access::Change, &entry.key),
+        may_restore: !entry.is_withheld && store.principal().may(Access::Change, &entry.key),
     };
     let entries: Vec<_> = page.entries.into_iter().map(show).collect();
     Ok(json(&TrashPage { entries, next: page.next.map(|id| id.to_string()) }))

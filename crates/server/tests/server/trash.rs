@@ -1,5 +1,7 @@
 //! The trash on a running cluster: who may do what, and what a stolen key cannot get around.
 
+use std::time::Duration;
+
 use store::{
     AccessRole, BucketRules, Condition, Error, Handle, RestoreOutcome, TrashedFile, WhenFull,
     fixture::access_key,
@@ -42,16 +44,22 @@ async fn restore(store: impl Fn() -> Handle, entry: &TrashedFile) -> Result<Rest
         .map(|mut all| all.remove(0))
 }
 
+async fn delete(store: impl Fn() -> Handle, name: &str) {
+    let _gone_after_a_retry = retry(async || store().delete(key(name), Condition::Always).await).await;
+}
+
 #[tokio::test]
 async fn entries_have_the_permissions_of_their_keys() {
     let (cluster, at) = cluster_with(&["photos/anna/a.jpg", "photos/ben/a.jpg"]).await;
+    let anna = |role| with_key(&cluster, at, role, "photos/anna/");
+    delete(|| anna(AccessRole::Write), "photos/anna/a.jpg").await;
     for name in ["photos/anna/a.jpg", "photos/ben/a.jpg"] {
         cluster.write(at, name, b"noise").await.unwrap();
     }
 
-    let anna = |role| with_key(&cluster, at, role, "photos/anna/");
     let all = entries(|| cluster.admin(at)).await.unwrap();
-    assert_eq!(entries(|| anna(AccessRole::Read)).await.unwrap(), all[..1]);
+    let listed = entries(|| anna(AccessRole::Read)).await.unwrap();
+    assert_eq!(listed.iter().map(|entry| entry.id).collect::<Vec<_>>(), [all[0].id]);
     assert!(matches!(entries(|| anna(AccessRole::Add)).await, Err(Error::Denied(_))));
 
     for (role, entry) in
@@ -78,7 +86,7 @@ async fn write_key_cannot_get_around_the_trash() {
     let thief = || with_key(&cluster, at, AccessRole::Write, "");
 
     retry(async || thief().set_retention("photos", Some(1)).await).await.unwrap();
-    let _gone_after_a_retry = retry(async || thief().delete(key("photos/a"), Condition::Always).await).await;
+    delete(thief, "photos/a").await;
     let _gone_after_a_retry = retry(async || thief().delete_bucket("photos").await).await;
     let entry = entries(|| cluster.admin(at)).await.unwrap().remove(0);
     assert!(entry.by.starts_with("key "), "{entry:?}");
@@ -93,6 +101,80 @@ async fn write_key_cannot_get_around_the_trash() {
     restore(|| cluster.admin(at), &entry).await.unwrap();
     assert_eq!(cluster.read(at, "photos/a").await.unwrap(), contents("photos/a"));
     retry(async || cluster.admin(at).bucket("photos").await).await.unwrap();
+}
+
+#[tokio::test]
+async fn restricted_key_gets_only_what_it_has_deleted_itself() {
+    const OWN: &str = "photos/family/1.jpg";
+    const HIDDEN: &str = "photos/family/2.jpg";
+    let (cluster, at) = cluster_with(&[OWN, HIDDEN]).await;
+    let family = || with_key(&cluster, at, AccessRole::Write, "photos/family/");
+    let owner = || cluster.admin(at);
+    delete(family, OWN).await;
+    delete(owner, HIDDEN).await;
+
+    let has_contents = async |store: &dyn Fn() -> Handle, id| {
+        retry(async || store().view(move |view| view.trashed_object("photos", id)).await).await.is_ok()
+    };
+    let [own, hidden] = &entries(family).await.unwrap()[..] else { panic!() };
+    assert!(!own.is_withheld && has_contents(&family, own.id).await);
+    assert!(hidden.is_withheld && !has_contents(&family, hidden.id).await);
+    assert!(!has_contents(&|| with_key(&cluster, at, AccessRole::Read, ""), hidden.id).await);
+    assert!(has_contents(&|| with_key(&cluster, at, AccessRole::Write, ""), hidden.id).await);
+    assert!(matches!(restore(family, hidden).await, Ok(RestoreOutcome::Failed(_))));
+    assert!(matches!(restore(family, own).await, Ok(RestoreOutcome::At { .. })));
+
+    // The family's own entry stays in the trash, and must not undo what the owner does next.
+    delete(owner, OWN).await;
+    assert!(!has_contents(&family, own.id).await);
+    assert!(matches!(restore(family, own).await, Ok(RestoreOutcome::Failed(_))));
+}
+
+#[tokio::test]
+async fn deleted_bucket_gets_back_the_rules_that_spare_its_files() {
+    let (cluster, at) = cluster_with(&["photos/a"]).await;
+    let admin = || cluster.admin(at);
+    let phone = || with_key(&cluster, at, AccessRole::Write, "");
+    let size = contents("photos/a").len() as u64;
+    let rules = |keep_s, max_bytes| BucketRules { keep_s, max_bytes, when_full: WhenFull::DeleteOldest };
+
+    // Deletes the file and the bucket, which has `last` by then, and restores the file's newest entry.
+    let round = async |setter: &dyn Fn() -> Handle, last: BucketRules, restorer: &dyn Fn() -> Handle| {
+        delete(admin, "photos/a").await;
+        retry(async || setter().set_rules("photos", last).await).await.unwrap();
+        let _gone_after_a_retry = retry(async || admin().delete_bucket("photos").await).await;
+        let entry = entries(admin).await.unwrap().pop().unwrap();
+        assert!(matches!(restore(restorer, &entry).await, Ok(RestoreOutcome::At { .. })));
+
+        let bucket = retry(async || admin().bucket("photos").await).await.unwrap();
+        (bucket.rules, bucket.trash.unwrap().takes_retired(bucket.rules))
+    };
+
+    // An age limit skips the trash only if it did before, whoever restores the bucket.
+    let keep = |days| BucketRules { keep_s: Some(days * DAY_S), ..BucketRules::default() };
+    assert_eq!(round(&phone, keep(2), &admin).await, (keep(2), true));
+    assert_eq!(round(&admin, keep(3), &phone).await, (keep(3), false));
+
+    let fitting = rules(Some(DAY_S), Some(size));
+    assert_eq!(round(&admin, fitting, &admin).await, (fitting, false));
+    assert_eq!(round(&admin, rules(Some(DAY_S), Some(size - 1)), &admin).await.0, rules(Some(DAY_S), None));
+
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(round(&phone, rules(Some(1), None), &admin).await.0, rules(None, None));
+}
+
+#[tokio::test]
+async fn deleted_bucket_gets_no_rules_for_keys_that_were_added_since() {
+    let (cluster, at) = cluster_with(&["photos/a"]).await;
+    let admin = || cluster.admin(at);
+    let rules = BucketRules { when_full: WhenFull::DeleteOldest, ..BucketRules::default() };
+    retry(async || admin().set_rules("photos", rules).await).await.unwrap();
+    delete(admin, "photos/a").await;
+    let _gone_after_a_retry = retry(async || admin().delete_bucket("photos").await).await;
+    cluster.write(at, "photos/b", b"new").await.unwrap();
+
+    restore(admin, &entries(admin).await.unwrap()[0]).await.unwrap();
+    assert_eq!(retry(async || admin().bucket("photos").await).await.unwrap().rules, BucketRules::default());
 }
 
 #[tokio::test]

@@ -153,7 +153,7 @@ async fn pictures_are_seen_and_come_back_together() {
         request.query("id", id.as_str().unwrap()).with_password(key).send().await.unwrap().status
     };
     for (name, flags, status) in [
-        ("reader", ["--role", "read"], 200),
+        ("reader", ["--role", "read"], 404),
         ("camera", ["--role", "add"], 403),
         ("neighbour", ["--prefix", "cams/door/"], 403),
     ] {
@@ -229,7 +229,7 @@ async fn rules_that_a_deleted_bucket_does_not_get_back_are_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
-async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
+async fn a_restricted_key_gets_no_thumbnail_of_what_others_took_away() {
     let cluster = Cluster::new("pictures-trash-moved", 1, Discovery::Alone).serving_http().formed().await;
     let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
     let family = cluster.access_key("family", &["--role", "read", "--prefix", "photos/family/"]).await;
@@ -237,9 +237,7 @@ async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
 
     // Values below and above 64 KiB.
     for bytes in [plain(4, 3, [90; 3]), view(12, 0)] {
-        for (last, is_deleted, status) in
-            [("private", false, 404), ("private", true, 404), ("family", true, 200)]
-        {
+        for (last, is_deleted) in [("private", false), ("private", true), ("family", true)] {
             let last = format!("photos/{last}/c.png");
             owner.put("photos/family/a.png", bytes.clone()).await.unwrap().expect("200");
             cluster.cli(&["mv", "photos/family/a.png", "photos/family/b.png"], 0);
@@ -253,7 +251,7 @@ async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
             let entries = list["entries"].as_array().unwrap();
             assert!(!entries.is_empty());
             for entry in entries {
-                for (key, status) in [(&family, status), (&owner.key, 200)] {
+                for (key, status) in [(&family, 404), (&owner.key, 200)] {
                     let request = owner.request("GET", "-/trash-thumbnail").query("bucket", "photos");
                     let request = request.query("id", entry["id"].as_str().unwrap()).with_password(key);
                     assert_eq!(request.send().await.unwrap().status, status, "{last} {entry}");

@@ -52,6 +52,10 @@ impl DryRun {
         let mut lookup = RemoteLookup::new(client.clone(), common_prefix(batch));
         let mut results = Vec::new();
         for entry in batch {
+            if entry.withheld {
+                results.push(RestoredEntry { failure: rules::trash::WITHHELD.into(), ..Default::default() });
+                continue;
+            }
             if let Some(room_bytes) = self.room_bytes.get_mut(&bucket_name(entry)) {
                 let replaced = if self.overwrite { lookup.find(&entry.key).await? } else { None };
                 let growth_bytes =

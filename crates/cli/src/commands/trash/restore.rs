@@ -121,7 +121,7 @@ impl TrashRestoreTally {
         let files = counted(self.failed, "file");
         if is_dry_run {
             console.warn(&format!(
-                "rusty-kv: warning: {files} would not fit into the bucket\n  {RAISE_MAX_HINT}"
+                "rusty-kv: warning: {files} would not be restored\n  if the bucket is full, {RAISE_MAX_HINT}"
             ));
             return Ok(Exit::Done);
         }

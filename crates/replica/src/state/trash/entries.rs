@@ -157,28 +157,29 @@ pub fn newest_trash_ids(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Whereabouts {
     LiveAt(Vec<u8>),
-    DeletedFrom(Vec<u8>),
+    /// The last key that had them lost them through this actor.
+    DeletedBy(Actor),
     /// The bytes were moved too often, or an entry on their way has been purged.
     Unknown,
 }
 
-/// Follows an entry's moves and restores to the key that has its bytes now, or had them last.
+/// Follows an entry's moves and restores to the key that has its bytes now, or to their deletion.
 pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereabouts, Error> {
     let hash = entry.head.hash();
     let mut key = entry.key.clone();
-    let mut trashed = Some((entry.id, entry.departure.clone()));
+    let mut trashed = Some((entry.id, entry.departure.clone(), entry.by.clone()));
 
     for _ in 0..=MOVES_MAX {
         if head(store, &key)?.is_some_and(|head| head.hash() == hash) {
             return Ok(Whereabouts::LiveAt(key));
         }
 
-        let Some((id, departure)) = trashed else { break };
-        let Some(departure) = departure else { return Ok(Whereabouts::DeletedFrom(key)) };
+        let Some((id, departure, by)) = trashed else { break };
+        let Some(departure) = departure else { return Ok(Whereabouts::DeletedBy(by)) };
         key = departure.key;
         // Read two entries, because the first may be the value that the move has replaced.
         let next = entries_of(store, &key, id, 2)?.into_iter().find(|next| next.head.hash() == hash);
-        trashed = next.map(|next| (next.id, next.departure));
+        trashed = next.map(|next| (next.id, next.departure, next.by));
     }
     Ok(Whereabouts::Unknown)
 }
@@ -187,7 +188,7 @@ pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereab
 pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Vec<u8>>, Error> {
     Ok(match whereabouts(store, entry)? {
         Whereabouts::LiveAt(key) => Some(key),
-        Whereabouts::DeletedFrom(_) | Whereabouts::Unknown => None,
+        Whereabouts::DeletedBy(_) | Whereabouts::Unknown => None,
     })
 }
 
