@@ -37,7 +37,7 @@ fn name_follows_the_leader() {
         assert!(cluster.cli(&["page"], 0).contains("https://cams.local:50080/#pass="));
         let printed = cluster.cli(&["key", "new", "backup"], 0);
         assert!(
-            printed.contains("https://cams.local:50080/") && printed.contains("http://10.77.0."),
+            printed.contains("https://cams.local:50080/") && printed.contains("https://10.77.0."),
             "{printed}"
         );
 

@@ -17,10 +17,10 @@ use crate::{
     ipv6_hint,
     operands::{access_key, did_you_mean},
     settings::Settings,
-    terminal::{console::Console, quote::quote, text::clean},
+    terminal::{console::Console, program::program, quote::quote, text::clean},
 };
 use client::{Client, Error, NewAccessKey};
-use recipes::{KeyScope, RESTIC_BUCKET, caveat, is_for_backups, keeps_all, recipes};
+use recipes::{KeyScope, RESTIC_BUCKET, caveats, is_for_backups, keeps_all, recipes};
 
 /// The bucket that the examples use if the cluster has no suitable one.
 const EXAMPLE_BUCKET: &str = "photos";
@@ -141,15 +141,16 @@ fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Resul
     let Some(scope) = &examples.scope else { return Ok(()) };
     if !examples.has_bucket {
         console.message(&format!(
-            "there is no such bucket yet: `rusty-kv bucket create {0}` creates {0}",
+            "there is no such bucket yet: `rusty-kv {}` creates {}",
+            scope.create_arguments(&scope.bucket),
             scope.bucket
         ));
     }
-    if let Some(caveat) = caveat(address, &new_key.addresses) {
+    for caveat in caveats(address, &new_key.addresses) {
         console.message(caveat);
     }
 
-    for recipe in recipes(new_key, address, scope) {
+    for recipe in recipes(new_key, address, scope, &program()) {
         console.message(&format!("\n{}:", recipe.purpose));
         console.data(recipe.lines.as_bytes())?;
     }

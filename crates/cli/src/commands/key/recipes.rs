@@ -1,8 +1,8 @@
 //! Builds example commands that use a new access key with common HTTP and S3 clients. Does no I/O.
 //!
-//! An S3 client signs its requests and never sends the secret, so http is enough. curl does send the secret,
-//! so its line uses https, unless the access key allows http. curl is told to fail if a request is refused,
-//! so that a script notices it and no error text replaces a picture.
+//! The lines use https, unless the access key allows http. An S3 client never sends the secret, so it also
+//! gets http if the boards' certificate lacks the address. curl is told to fail if a request is refused, so
+//! that a script notices it and no error text replaces a picture.
 //!
 //! In an open cluster anybody could have forged the node's response, so every part of it is quoted for the
 //! shell.
@@ -19,7 +19,7 @@ use crate::terminal::quote::quote;
 const AUTHORITY_FILE: &str = "rusty-kv-ca.pem";
 /// Placeholder for an unknown folder.
 const CAMERA_PLACEHOLDER: &str = "CAMERA/";
-/// The bucket that is proposed for repositories. restic creates it if it is missing.
+/// The bucket that is proposed for repositories.
 pub const RESTIC_BUCKET: &str = "restic";
 
 /// The bucket and folders that the examples use. The access key grants access to all of them.
@@ -32,7 +32,19 @@ pub struct KeyScope {
     /// nodes serve the newest picture only of such a folder.
     pub camera: Option<String>,
     /// The bucket for a restic repository; `None` if the access key opens no suitable one.
-    pub backup_bucket: Option<String>,
+    pub backup_bucket: Option<BackupBucket>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct BackupBucket {
+    pub name: String,
+    pub exists: bool,
+}
+
+/// Where and how a program reaches the cluster.
+struct Endpoint<'a> {
+    address: &'a str,
+    is_https: bool,
 }
 
 /// One example: shell commands that are ready to paste.
@@ -78,13 +90,36 @@ impl KeyScope {
     /// `is_limited` says that the access key is restricted to this scope.
     pub fn with_backup(self, is_limited: bool, buckets: &[Bucket]) -> KeyScope {
         let is_safe = |name: &String| buckets.iter().filter(|bucket| bucket.name == *name).all(keeps_all);
-        let backup_bucket = if is_limited {
+        let name = if is_limited {
             Some(self.bucket.clone()).filter(|name| is_for_backups(name) && is_safe(name))
         } else {
             let numbered = (2..).map(|number| format!("{RESTIC_BUCKET}-{number}"));
             std::iter::once(RESTIC_BUCKET.into()).chain(numbered).find(is_safe)
         };
+
+        let backup_bucket =
+            name.map(|name| BackupBucket { exists: buckets.iter().any(|bucket| bucket.name == name), name });
         KeyScope { backup_bucket, ..self }
+    }
+
+    /// Returns the arguments of the command that creates `bucket`. A repository gets no trash: full disks would
+    /// evict pictures before the files that restic has pruned.
+    pub fn create_arguments(&self, bucket: &str) -> String {
+        let is_for_restic = self.backup_bucket.as_ref().is_some_and(|backup| backup.name == bucket);
+        format!("bucket create {}{}", quote(bucket), if is_for_restic { " --trash off" } else { "" })
+    }
+}
+
+impl Endpoint<'_> {
+    /// Returns the URL of `path`, which is empty or begins with a slash.
+    fn url(&self, path: &str) -> String {
+        let scheme = if self.is_https { "https" } else { "http" };
+        format!("{scheme}://{}{}", self.address, encode_url_path(path))
+    }
+
+    /// Returns `program`, with the option that makes it trust the cluster's root if it needs one.
+    fn command(&self, program: &str, trust_flag: &str) -> String {
+        if self.is_https { format!("{program} {trust_flag} {AUTHORITY_FILE}") } else { program.into() }
     }
 }
 
@@ -99,16 +134,36 @@ pub fn is_for_backups(bucket: &str) -> bool {
     bucket.contains(RESTIC_BUCKET) || bucket.contains("backup")
 }
 
-/// Returns the examples that the key's role allows. `address` is where a node serves HTTP.
-pub fn recipes(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<Recipe> {
-    let mut recipes = vec![curl(new_key, address, scope)];
+/// Returns the examples that the key's role allows. `address` is where a node serves HTTP, and `program` is how
+/// the user calls this program.
+pub fn recipes(new_key: &NewAccessKey, address: &str, scope: &KeyScope, program: &str) -> Vec<Recipe> {
+    let wants_https = !new_key.key.allow_http;
+    let mut recipes = vec![curl(new_key, &Endpoint { address, is_https: wants_https }, scope)];
     let role = new_key.key.role();
-    if role != AccessRole::Add {
-        let address = without_mdns(address, &new_key.addresses);
-        recipes.push(rclone(new_key, &address, scope, role));
-        recipes.push(aws(new_key, &address, scope, role));
+    if role == AccessRole::Add {
+        return recipes;
     }
+
+    let address = &without_mdns(address, &new_key.addresses);
+    let endpoint = Endpoint { address, is_https: wants_https && !is_public(address) };
+    recipes.push(rclone(new_key, &endpoint, scope));
+
+    // An existing bucket keeps its trash, which may hold other files than restic's.
+    if let Some(BackupBucket { name, exists: false }) = &scope.backup_bucket
+        && role == AccessRole::Write
+    {
+        recipes.push(Recipe {
+            purpose: "before a backup with restic, create its bucket here".into(),
+            lines: format!("{program} {}\n", scope.create_arguments(name)),
+        });
+    }
+    recipes.push(aws(new_key, &endpoint, scope));
     recipes
+}
+
+/// Whether the address is a public IP address, which no board's certificate covers.
+fn is_public(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_ok_and(|at| !trust::is_private_address(at.ip()))
 }
 
 /// Replaces a `.local` address with that of one board, because the official builds of rclone and restic do
@@ -123,36 +178,29 @@ fn board_address(addresses: &[String]) -> Option<&str> {
     addresses.iter().map(String::as_str).find(|address| !address.contains(".local:"))
 }
 
-/// Returns a warning if the examples with this address will not always work.
-pub fn caveat(address: &str, addresses: &[String]) -> Option<&'static str> {
-    let needs_mdns = address.contains(".local:");
-    if needs_mdns && board_address(addresses).is_some() {
-        return Some(
+/// Returns warnings about the examples with this address: when they fail, or are not encrypted.
+pub fn caveats(address: &str, addresses: &[String]) -> Vec<&'static str> {
+    let mut caveats = Vec::new();
+    if address.contains(".local:") {
+        caveats.push(if board_address(addresses).is_some() {
             "rclone and restic do not resolve .local, so the lines for S3 clients name one board and fail while \
-             it is off; `rusty-kv cluster set --shared-address IP` gives all boards one address",
-        );
-    }
-    if needs_mdns {
-        return Some(
+             it is off; `rusty-kv cluster set --shared-address IP` gives all boards one address"
+        } else {
             "the board has no network address, and rclone and restic do not resolve .local: the lines for S3 \
-             clients work only on the board itself, until you put its IP address in them",
+             clients work only on the board itself, until you put its IP address in them"
+        });
+    }
+    if is_public(&without_mdns(address, addresses)) {
+        caveats.push(
+            "the board's address is not a private one, so its certificate does not cover it, and the lines for \
+             S3 clients send files unencrypted: for https, use the board's name in .local, .lan or .home.arpa",
         );
     }
-
-    let is_public = address.parse::<SocketAddr>().is_ok_and(|at| !trust::is_private_address(at.ip()));
-    is_public.then_some(
-        "the board's address is not a private one, so its certificate does not cover it: for https, use the \
-         board's name in .local, .lan or .home.arpa",
-    )
+    caveats
 }
 
-fn curl(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
-    let (scheme, trust) = if new_key.key.allow_http {
-        ("http", String::new())
-    } else {
-        ("https", format!(" --cacert {AUTHORITY_FILE}"))
-    };
-    let url = |folder: &str| format!("{scheme}://{address}/{}/{}", scope.bucket, encode_url_path(folder));
+fn curl(new_key: &NewAccessKey, endpoint: &Endpoint<'_>, scope: &KeyScope) -> Recipe {
+    let url = |folder: &str| endpoint.url(&format!("/{}/{folder}", scope.bucket));
 
     let (what, fail_flag, action) = match new_key.key.role() {
         AccessRole::Read => {
@@ -178,39 +226,42 @@ fn curl(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
         }
     };
 
-    let prerequisite = if new_key.key.allow_http {
-        String::new()
-    } else {
+    let prerequisite = if endpoint.is_https {
         format!(", after `rusty-kv ca export > {AUTHORITY_FILE}`")
+    } else {
+        String::new()
     };
     Recipe {
         purpose: format!("to {what} with curl{prerequisite}"),
         lines: format!(
-            "curl {fail_flag}{trust} -u {} {action}\n",
+            "{} -u {} {action}\n",
+            endpoint.command(&format!("curl {fail_flag}"), "--cacert"),
             quote(&format!("{}:{}", new_key.key.id, new_key.secret))
         ),
     }
 }
 
-fn rclone(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
+fn rclone(new_key: &NewAccessKey, endpoint: &Endpoint<'_>, scope: &KeyScope) -> Recipe {
     let remote = remote_name(&new_key.key);
     let location = quote(&format!("{remote}:{}/{}", scope.bucket, scope.folder));
-    let (what, action) = match role {
+    let (what, action) = match new_key.key.role() {
         AccessRole::Read => ("list the objects", format!("ls {location}")),
         _ => ("copy a folder", format!("copy photos {location}")),
     };
 
-    // Without `no_check_bucket`, rclone creates a missing bucket, which then has no trash.
+    // Without `no_check_bucket`, rclone creates a mistyped bucket. rclone 1.60 cannot store the root in a remote.
     let lines = format!(
         "rclone config create {} s3 provider=Minio access_key_id={} secret_access_key={} endpoint={} \
          no_check_bucket=true\n\
-         rclone {action}\n",
+         {} {action}\n",
         quote(&remote),
         quote(&new_key.key.id),
         quote(&new_key.secret),
-        quote(&format!("http://{address}")),
+        quote(&endpoint.url("")),
+        endpoint.command("rclone", "--ca-cert"),
     );
-    Recipe { purpose: format!("to {what} with rclone"), lines }
+    let note = if endpoint.is_https { ", which needs --ca-cert in every later command too" } else { "" };
+    Recipe { purpose: format!("to {what} with rclone{note}"), lines }
 }
 
 /// Returns the name of the rclone remote. It is that of the access key, so that a second key does not replace
@@ -226,7 +277,7 @@ fn remote_name(key: &AccessKey) -> String {
 
 /// Returns the example for the AWS CLI. For a writer with a backup bucket, it includes restic, which reads
 /// the same variables.
-fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
+fn aws(new_key: &NewAccessKey, endpoint: &Endpoint<'_>, scope: &KeyScope) -> Recipe {
     let KeyScope { bucket, folder, .. } = scope;
     let location = quote(&format!("s3://{bucket}/{folder}"));
     let login = format!(
@@ -234,20 +285,20 @@ fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole
         quote(&new_key.key.id),
         quote(&new_key.secret)
     );
-    let endpoint = quote(&format!("http://{address}"));
-    let store = format!("aws --endpoint-url {endpoint} s3 cp picture.jpg {location}\n");
+    // An exported AWS_CA_BUNDLE would make rclone 1.60 fail in this shell.
+    let aws =
+        format!("{} --endpoint-url {}", endpoint.command("aws", "--ca-bundle"), quote(&endpoint.url("")));
+    let store = format!("{aws} s3 cp picture.jpg {location}\n");
 
-    let (purpose, lines) = match (role, &scope.backup_bucket) {
-        (AccessRole::Read, _) => {
-            ("to list the objects with aws", format!("aws --endpoint-url {endpoint} s3 ls {location}\n"))
-        }
+    let (purpose, lines) = match (new_key.key.role(), &scope.backup_bucket) {
+        (AccessRole::Read, _) => ("to list the objects with aws", format!("{aws} s3 ls {location}\n")),
         (_, None) => ("to store a picture with aws", store),
-        (_, Some(bucket)) => {
+        (_, Some(BackupBucket { name, .. })) => {
             let path = if folder.is_empty() { remote_name(&new_key.key) } else { format!("{folder}restic") };
-            let repository = quote(&format!("s3:http://{address}/{bucket}/{}", encode_url_path(&path)));
+            let repository = quote(&format!("s3:{}", endpoint.url(&format!("/{name}/{path}"))));
             (
-                "to begin a backup with restic, which creates its bucket, or store a picture with aws",
-                format!("restic -r {repository} init\n{store}"),
+                "to begin a backup with restic, or store a picture with aws",
+                format!("{} -r {repository} init\n{store}", endpoint.command("restic", "--cacert")),
             )
         }
     };
@@ -269,6 +320,10 @@ mod tests {
 
     /// Returns the commands of all examples for such an access key.
     fn lines(role: AccessRole, prefix: &str, allow_http: bool) -> String {
+        lines_at(ADDRESS, role, prefix, allow_http)
+    }
+
+    fn lines_at(address: &str, role: AccessRole, prefix: &str, allow_http: bool) -> String {
         let key = AccessKey {
             id: "RKID".into(),
             name: "my laptop".into(),
@@ -277,19 +332,19 @@ mod tests {
             allow_http,
             ..AccessKey::default()
         };
-        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![ADDRESS.into()] };
+        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![address.into()] };
         let scope = KeyScope::of(prefix.as_bytes(), "photos").unwrap().with_backup(!prefix.is_empty(), &[]);
-        recipes(&new_key, ADDRESS, &scope).into_iter().map(|recipe| recipe.lines).collect()
+        recipes(&new_key, address, &scope, "rusty-kv").into_iter().map(|recipe| recipe.lines).collect()
     }
 
     #[test]
     fn a_key_that_may_write_is_ready_for_every_program() {
         let expected = "\
 curl --fail-with-body --cacert rusty-kv-ca.pem -u RKID:S3cret -T picture.jpg https://192.168.1.5:50080/cams/front/
-rclone config create my_laptop s3 provider=Minio access_key_id=RKID secret_access_key=S3cret endpoint=http://192.168.1.5:50080 no_check_bucket=true
-rclone copy photos my_laptop:cams/front/
+rclone config create my_laptop s3 provider=Minio access_key_id=RKID secret_access_key=S3cret endpoint=https://192.168.1.5:50080 no_check_bucket=true
+rclone --ca-cert rusty-kv-ca.pem copy photos my_laptop:cams/front/
 export AWS_ACCESS_KEY_ID=RKID AWS_SECRET_ACCESS_KEY=S3cret AWS_DEFAULT_REGION=us-east-1
-aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
+aws --ca-bundle rusty-kv-ca.pem --endpoint-url https://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
 ";
         assert_eq!(lines(AccessRole::Write, "cams/front", false), expected);
     }
@@ -300,13 +355,18 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
             [("", "restic/my_laptop"), ("restic/", "restic/my_laptop"), ("backups/pc", "backups/pc/restic")]
         {
             let text = lines(AccessRole::Write, prefix, false);
-            assert!(text.contains(&format!("\nrestic -r s3:http://{ADDRESS}/{path} init\n")), "{text}");
+            let bucket = path.split('/').next().unwrap();
+            let (_, rest) =
+                text.split_once(&format!("\nrusty-kv bucket create {bucket} --trash off\n")).unwrap();
+            let init = format!("\nrestic --cacert rusty-kv-ca.pem -r s3:https://{ADDRESS}/{path} init\n");
+            assert!(rest.contains(&init), "{text}");
         }
 
         let rules = Some(proto::v1::BucketRules { keep_s: 60, ..Default::default() });
         let buckets = [Bucket { name: "restic".into(), rules, ..Bucket::default() }];
         let chosen = |prefix: &[u8]| {
-            KeyScope::of(prefix, "photos").unwrap().with_backup(!prefix.is_empty(), &buckets).backup_bucket
+            let scope = KeyScope::of(prefix, "photos").unwrap().with_backup(!prefix.is_empty(), &buckets);
+            scope.backup_bucket.map(|bucket| bucket.name)
         };
         assert_eq!(
             [chosen(b""), chosen(b"restic/"), chosen(b"holiday/")],
@@ -315,22 +375,35 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
     }
 
     #[test]
+    fn no_line_turns_off_the_trash_of_an_existing_bucket() {
+        let key = AccessKey { role: AccessRole::Write.into(), ..AccessKey::default() };
+        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
+        let buckets = [Bucket { name: "backups".into(), ..Bucket::default() }];
+        let scope = KeyScope::of(b"backups/", "photos").unwrap().with_backup(true, &buckets);
+
+        let text: String =
+            recipes(&new_key, ADDRESS, &scope, "rusty-kv").into_iter().map(|recipe| recipe.lines).collect();
+        assert!(text.contains("\nrestic ") && !text.contains("--trash"), "{text}");
+    }
+
+    #[test]
     fn s3_clients_get_no_mdns_name() {
         let key = AccessKey { role: AccessRole::Write.into(), ..AccessKey::default() };
         let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
-        let all = recipes(&new_key, "pi1.local:50080", &KeyScope::of(b"", "photos").unwrap());
+        let all = recipes(&new_key, "pi1.local:50080", &KeyScope::of(b"", "photos").unwrap(), "rusty-kv");
         assert!(all[0].lines.contains("https://pi1.local:50080/"));
         for Recipe { lines, .. } in &all[1..] {
             assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
         }
 
-        assert!(caveat("pi1.local:50080", &[]).unwrap().contains("only on the board"));
-        assert!(caveat("203.0.113.7:50080", &[]).unwrap().contains("certificate"));
-        assert_eq!((caveat(ADDRESS, &[]), caveat("[fd00::5]:50080", &[])), (None, None));
+        assert!(caveats("pi1.local:50080", &[])[0].contains("only on the board"));
+        assert!(caveats("203.0.113.7:50080", &[])[0].contains("certificate"));
+        assert!(caveats(ADDRESS, &[]).is_empty() && caveats("[fd00::5]:50080", &[]).is_empty());
 
         let shared = ["cams.local:50080", "10.0.0.1:50080"].map(String::from);
         assert_eq!(without_mdns(&shared[0], &shared), shared[1]);
-        assert!(caveat(&shared[0], &shared).unwrap().contains("--shared-address"));
+        assert!(caveats(&shared[0], &shared)[0].contains("--shared-address"));
+        assert!(caveats(&shared[0], &["203.0.113.7:50080".into()])[1].contains("unencrypted"));
     }
 
     #[test]
@@ -361,17 +434,28 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         let key = AccessKey { role: AccessRole::Read.into(), ..AccessKey::default() };
         let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
         let scope = KeyScope::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
-        assert!(recipes(&new_key, ADDRESS, &scope)[0].lines.ends_with("/cams/front%20door/latest\n"));
+        assert!(
+            recipes(&new_key, ADDRESS, &scope, "rusty-kv")[0].lines.ends_with("/cams/front%20door/latest\n")
+        );
         assert!(lines(AccessRole::Read, "cams/front/", false).contains("/cams/front/latest\n"));
     }
 
     #[test]
-    fn a_secret_crosses_the_network_in_clear_only_if_that_is_allowed() {
+    fn nothing_crosses_the_network_in_clear_unless_that_is_allowed() {
         for role in [AccessRole::Read, AccessRole::Add, AccessRole::Write] {
-            let text = lines(role, "cams/", false);
-            let curl = text.lines().next().unwrap();
-            assert!(curl.contains(" https://") && !curl.contains(" http://"), "{curl}");
+            let text = lines(role, "", false);
+            assert!(text.contains("https://") && !text.contains("http://"), "{text}");
+            let text = lines(role, "", true);
+            assert!(!text.contains("https://") && !text.contains(AUTHORITY_FILE), "{text}");
         }
+    }
+
+    #[test]
+    fn only_signed_requests_use_http_where_the_certificate_lacks_the_address() {
+        let text = lines_at("203.0.113.7:50080", AccessRole::Write, "", false);
+        let (curl, signed) = text.split_once('\n').unwrap();
+        assert!(curl.contains(" https://"), "{curl}");
+        assert!(signed.contains("http://") && !signed.contains("https://"), "{signed}");
     }
 
     #[test]
