@@ -9,10 +9,10 @@ use proto::v1::BackupRecord;
 
 use crate::{
     blob_filter::BlobFilter,
-    loss::{arrivals, folder_of, losses},
+    loss::{arrivals, folder_of, is_lasting, losses},
     manifest::{Bucket, Manifest},
     policy_file::{POLICY_COPY, POLICY_FILE, Unusable, read_policy},
-    record::content_hash,
+    record::{content_hash, hash_of},
     repository::{ManifestName, Repository},
     retention::{BackupSummary, Policy, SuccessorDiff, UnderRules},
 };
@@ -128,6 +128,42 @@ impl Catalog {
         policy.inventory = self.backups.iter().chain(damaged).chain(self.missing(policy)).cloned().collect();
         policy.inventory.sort_by(|one, other| one.name.cmp(&other.name));
     }
+}
+
+/// Whether `old` has a lasting file that `next` lacks: with that key, with those contents, or as a lasting
+/// one. A file is *lasting* if it has a saved value, no time to live, and no bucket that may delete it.
+///
+/// Damage never makes an archived backup look dispensable, because a bad cable may be its cause.
+pub(crate) fn has_own_file(repository: &Repository, old: &ManifestName, next: &ManifestName) -> bool {
+    let (Ok(Ok(old)), Ok(Ok(next))) = (repository.manifest(old), repository.manifest(next)) else {
+        return true;
+    };
+
+    let mut next_records =
+        next.files.iter().filter_map(|file| lasting_records(repository, &next, file)).flatten().peekable();
+    for file in &old.files {
+        let Some(records) = lasting_records(repository, &old, file) else { return old.archived };
+        for record in records {
+            while next_records.next_if(|next| next.key < record.key).is_some() {}
+            let is_same =
+                |next: &BackupRecord| next.key == record.key && content_hash(next) == content_hash(&record);
+            if !next_records.peek().is_some_and(is_same) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// Returns the lasting files in one key file of a backup; `None` if that file is damaged.
+fn lasting_records(repository: &Repository, backup: &Manifest, file: &str) -> Option<Vec<BackupRecord>> {
+    let mut records = repository.records(file)?;
+    records.retain(|record| {
+        is_lasting(record)
+            && !backup.buckets.iter().any(|bucket| bucket.is_transient() && bucket.has_key(&record.key))
+            && hash_of(record).is_none_or(|hash| !backup.lacks(&hash))
+    });
+    Some(records)
 }
 
 /// Counts the files of `old` whose contents `next` lacks, whatever the reason; `None` if a manifest is damaged.

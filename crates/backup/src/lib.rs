@@ -16,8 +16,7 @@
 //! Promises:
 //! - Files never change, except damaged ones, `retention*.json` and those in `authorities`, and what has not
 //!   changed in the cluster has the same files. So the next backup writes only what is new, and `rsync` and
-//!   `restic` copy only that. A backup that is trimmed on a full disk gets a new manifest with the same
-//!   number.
+//!   `restic` copy only that. A backup that is trimmed or archived gets a new manifest with the same number.
 //! - A manifest gets its name last, once everything that it names is on the disk. So a disk that is pulled in
 //!   the middle still has all earlier backups.
 //! - Nothing but files with such names is ever deleted, and only once no manifest needs them. Backups of

@@ -107,7 +107,7 @@ pub fn folder_of(key: &[u8]) -> &[u8] {
 }
 
 /// Returns whether the key has no time to live.
-fn is_lasting(record: &BackupRecord) -> bool {
+pub(crate) fn is_lasting(record: &BackupRecord) -> bool {
     record.expires == 0
 }
 

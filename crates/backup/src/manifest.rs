@@ -81,9 +81,13 @@ pub struct Manifest {
     /// Set if the backup was read from one board, without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<Staleness>,
-    /// The buckets whose keys were later removed from this backup, because the disk was full.
+    /// The buckets whose keys were later removed from this backup, because the disk was full, or to
+    /// archive it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trimmed: Vec<String>,
+    /// Whether the backup has expired, and stays only for files that were deleted or overwritten after it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub archived: bool,
 }
 
 /// The origin of a stale backup.
@@ -137,6 +141,7 @@ impl Manifest {
             settings: SavedSettings::save(head),
             files: Vec::new(),
             trimmed: Vec::new(),
+            archived: false,
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),
             stale: head.stale.as_ref().map(|stale| Staleness {
@@ -235,6 +240,16 @@ impl Bucket {
     /// Returns whether all keys of the bucket have this prefix.
     pub fn is_within(&self, prefix: &[u8]) -> bool {
         format!("{}/", self.name).as_bytes().starts_with(prefix)
+    }
+
+    /// Whether the bucket may delete files by itself, for their age or for space.
+    pub fn is_transient(&self) -> bool {
+        self.keep_s > 0 || self.deletes_oldest
+    }
+
+    /// Whether the key is in this bucket.
+    pub fn has_key(&self, key: &[u8]) -> bool {
+        key.strip_prefix(self.name.as_bytes()).is_some_and(|rest| rest.starts_with(b"/"))
     }
 
     pub fn rules(&self) -> v1::BucketRules {

@@ -1,6 +1,7 @@
-//! Deletes the backups that have expired ([`retention`](super::retention)), and the files that no other one
-//! needs. On a full disk it also trims protected backups, the oldest first, and no more than the new backup
-//! requires. To *trim* a backup is to remove its buckets with deletion rules.
+//! Deletes or archives the backups that have expired ([`retention`](super::retention)), and deletes the files
+//! that no other one needs. On a full disk it also deletes archived backups, and then trims protected ones:
+//! the oldest first, and no more than the new backup requires. To *trim* a backup is to remove its buckets
+//! with deletion rules.
 //!
 //! Nothing is deleted while the bookkeeping has [faults](crate::faults), or the keys of a backup cannot be
 //! read, because nobody knows then what has to stay.
@@ -8,7 +9,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::{
-    catalog::Catalog,
+    catalog::{Catalog, has_own_file},
     faults::Faults,
     loss::FolderLoss,
     manifest::Manifest,
@@ -47,6 +48,8 @@ pub struct PendingBackup {
 #[derive(Default)]
 pub struct PruneReport {
     pub deleted: Vec<BackupSummary>,
+    /// The backups that this run has archived.
+    pub archived: Vec<BackupSummary>,
     /// The protected backups that this run has trimmed.
     pub trimmed: Vec<BackupSummary>,
     /// The protected backups of this cluster.
@@ -88,10 +91,15 @@ pub struct SpaceRemedy {
     pub bytes: u64,
 }
 
-/// The backups to delete, and those to trim.
-#[derive(Default)]
+/// The backups to delete, to archive and to trim.
+#[derive(Clone, Default)]
 struct PrunePlan {
     expired: Vec<ManifestName>,
+    /// The backups that are archived afterwards, oldest first.
+    archived: Vec<ManifestName>,
+    /// The trims of those in `archived` that are not archived yet.
+    new_archives: Vec<TrimPlan>,
+    /// The trims of protected backups.
     trims: Vec<TrimPlan>,
 }
 
@@ -133,13 +141,13 @@ impl Pruner {
         Ok(last_present.max(last_known) + 1)
     }
 
-    /// Deletes this cluster's expired backups. Call it after a new backup has been written.
+    /// Deletes or archives this cluster's expired backups. Call it after a new backup has been written.
     pub fn prune(&self, cluster_id: &str) -> Result<PruneReport, Error> {
         self.run(cluster_id, None)
     }
 
-    /// Makes space for the pending backup. Deletes now the backups that would expire after it, except for the
-    /// last complete one, and trims protected ones if that is not enough.
+    /// Makes space for the pending backup. Deletes or archives now the backups that would expire after it,
+    /// except for the last complete one. If that is not enough, deletes archived ones and trims protected ones.
     pub fn free_space(&self, pending: &PendingBackup) -> Result<PruneReport, Error> {
         self.run(&pending.manifest.cluster_id, Some(pending))
     }
@@ -148,7 +156,8 @@ impl Pruner {
     pub fn remedy(&self, pending: &PendingBackup) -> Result<SpaceRemedy, Error> {
         let mut policy = self.with_requested_keep(&self.policy());
         let catalog = Catalog::read(&self.repository)?;
-        let bytes = self.shortage(&PrunePlan::without_trims(&policy, &catalog, pending), pending)?;
+        let usual = self.usual_plan(&policy, &catalog, &pending.manifest.cluster_id, Some(pending));
+        let bytes = self.shortage(&usual.without_archives(), pending)?;
 
         // Find the largest `keep` that frees enough. Each trial reads all keys, so the search is binary.
         let mut fitting = 0;
@@ -157,7 +166,7 @@ impl Pruner {
             let keep = u32::midpoint(fitting, too_many);
             policy.set_keep(keep, &pending.manifest.prefix());
             let plan = self.plan(&policy, &catalog, pending)?;
-            if plan.expired.is_empty() && plan.trims.is_empty() {
+            if plan.expired.is_empty() && plan.new_archives.is_empty() && plan.trims.is_empty() {
                 too_many = keep;
             } else {
                 fitting = keep;
@@ -212,7 +221,7 @@ impl Pruner {
         Ok(pruned)
     }
 
-    /// Deletes the expired backups, and trims others if the pending one needs that.
+    /// Deletes or archives the expired backups, and makes more space if the pending one needs it.
     fn delete_and_trim(
         &self,
         catalog: Catalog,
@@ -221,12 +230,9 @@ impl Pruner {
         pending: Option<&PendingBackup>,
     ) -> Result<PruneReport, Error> {
         let requested = self.with_requested_keep(policy);
-        let PrunePlan { expired, trims } = match pending {
+        let PrunePlan { expired, new_archives, trims, .. } = match pending {
             Some(pending) => self.plan(&requested, &catalog, pending)?,
-            None => PrunePlan {
-                expired: policy.expired(&catalog.backups, cluster_id, None),
-                ..PrunePlan::default()
-            },
+            None => self.usual_plan(policy, &catalog, cluster_id, None),
         };
         if !self.delete(&expired, pending)? {
             return Ok(PruneReport { blocker: Some(PruneBlocker::DamagedBackup), ..PruneReport::default() });
@@ -238,6 +244,9 @@ impl Pruner {
             ..PruneReport::default()
         };
         policy.inventory.retain(|backup| !expired.contains(&backup.name));
+        for trim in new_archives {
+            self.archive(&trim, policy, cluster_id, pending, &mut pruned)?;
+        }
         for trim in trims {
             pruned.trimmed.extend(self.trim(&trim, policy, pending)?);
         }
@@ -264,14 +273,51 @@ impl Pruner {
         policy
     }
 
-    /// Plans to delete the expired backups, and adds trims until the pending backup fits. The plan is empty
-    /// if the backup would not fit anyway.
+    /// Plans what every run does: to archive some of the expired backups, and to delete the others.
+    fn usual_plan(
+        &self,
+        policy: &Policy,
+        catalog: &Catalog,
+        cluster_id: &str,
+        pending: Option<&PendingBackup>,
+    ) -> PrunePlan {
+        let repository = &*self.repository;
+        let expired =
+            policy.expired(&catalog.backups, cluster_id, pending.map(PendingBackup::summary).as_ref());
+        let chosen =
+            policy.to_archive(&catalog.backups, &expired, |old, next| has_own_file(repository, old, next));
+
+        let mut plan = PrunePlan { expired, ..PrunePlan::default() };
+        for backup in chosen {
+            if !backup.is_archived {
+                // A damaged backup expires, because it would stop all pruning for as long as it stayed.
+                let Some(trim) = TrimPlan::archive(repository, &backup.name) else { continue };
+                plan.new_archives.push(trim);
+            }
+            plan.expired.retain(|name| *name != backup.name);
+            plan.archived.push(backup.name.clone());
+        }
+        plan
+    }
+
+    /// Extends the usual plan until the pending backup fits: first by deleting archived backups, then by
+    /// trims. The plan is empty if the backup would not fit anyway.
     fn plan(&self, policy: &Policy, catalog: &Catalog, pending: &PendingBackup) -> Result<PrunePlan, Error> {
-        let mut plan = PrunePlan::without_trims(policy, catalog, pending);
+        let mut plan = self.usual_plan(policy, catalog, &pending.manifest.cluster_id, Some(pending));
         if !pending.is_retry && self.fits(&plan, pending)? {
             return Ok(plan);
         }
 
+        // Each trial reads all keys, so the steps are tried only if the last one would do.
+        if !plan.archived.is_empty() && self.fits(&plan.clone().without_archives(), pending)? {
+            plan.delete_oldest_archive();
+            while !plan.archived.is_empty() && !self.fits(&plan, pending)? {
+                plan.delete_oldest_archive();
+            }
+            return Ok(plan);
+        }
+
+        let mut plan = plan.without_archives();
         for name in policy.trimmable(&catalog.backups, &pending.summary()) {
             let Some(trim) = TrimPlan::plan(&self.repository, &name, policy.losses(&name)) else { continue };
             plan.trims.push(trim);
@@ -291,17 +337,54 @@ impl Pruner {
     /// damaged.
     fn shortage(&self, plan: &PrunePlan, pending: &PendingBackup) -> Result<Option<u64>, Error> {
         let mut excluded = plan.expired.clone();
-        excluded.extend(plan.trims.iter().map(|trim| trim.name.clone()));
+        let trims = plan.new_archives.iter().chain(&plan.trims);
+        excluded.extend(trims.clone().map(|trim| trim.name.clone()));
         let Some(mut referenced) = self.referenced_without(&excluded, Some(pending))? else {
             return Ok(None);
         };
-        for trim in &plan.trims {
+        for trim in trims {
             trim.add_to(&mut referenced, &self.repository)?;
         }
 
         let freed = self.repository.unneeded_bytes(|kind, hash| referenced.has(kind, hash))?;
         let free = self.repository.free_bytes().unwrap_or(u64::MAX);
         Ok(Some(pending.missing_bytes.saturating_sub(free).saturating_sub(freed)))
+    }
+
+    /// Archives a backup. While there is no space for its new manifest, deletes the oldest archived backup,
+    /// which may be this one.
+    fn archive(
+        &self,
+        trim: &TrimPlan,
+        policy: &mut Policy,
+        cluster_id: &str,
+        pending: Option<&PendingBackup>,
+        pruned: &mut PruneReport,
+    ) -> Result<(), Error> {
+        let mut archives = Catalog::read(&self.repository)?.backups;
+        let expired = policy.expired(&archives, cluster_id, None);
+        archives.retain(|backup| {
+            backup.name == trim.name || backup.is_archived && expired.contains(&backup.name)
+        });
+
+        for oldest in archives {
+            if let Some(archived) = self.trim(trim, policy, pending)? {
+                pruned.archived.push(archived);
+                break;
+            }
+            if !self.delete(std::slice::from_ref(&oldest.name), pending)? {
+                break;
+            }
+
+            policy.inventory.retain(|backup| backup.name != oldest.name);
+            pruned.archived.retain(|backup| backup.name != oldest.name);
+            let is_given_up = oldest.name == trim.name;
+            pruned.deleted.push(oldest);
+            if is_given_up {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Trims a backup, and deletes the files that this frees. Returns the trimmed backup; `None` if there is
@@ -369,24 +452,34 @@ impl PendingBackup {
 }
 
 impl PrunePlan {
-    fn without_trims(policy: &Policy, catalog: &Catalog, pending: &PendingBackup) -> PrunePlan {
-        let expired =
-            policy.expired(&catalog.backups, &pending.manifest.cluster_id, Some(&pending.summary()));
-        PrunePlan { expired, trims: Vec::new() }
+    /// Plans to delete the oldest archived backup too. There must be one.
+    fn delete_oldest_archive(&mut self) {
+        let oldest = self.archived.remove(0);
+        self.new_archives.retain(|trim| trim.name != oldest);
+        self.expired.push(oldest);
+    }
+
+    /// Returns this plan with all archived backups deleted.
+    fn without_archives(mut self) -> PrunePlan {
+        self.expired.append(&mut self.archived);
+        self.new_archives.clear();
+        self
     }
 }
 
 impl PruneReport {
     /// Includes what an earlier step of the same run has done.
     pub fn after(mut self, earlier: PruneReport) -> PruneReport {
+        let is_left = |backup: &BackupSummary| !self.deleted.contains(backup);
+        self.archived.splice(..0, earlier.archived.into_iter().filter(is_left));
         self.deleted.splice(..0, earlier.deleted);
         self.trimmed.splice(..0, earlier.trimmed);
         self
     }
 }
 
-/// Ends the protection of the backups with these numbers, and gives up those whose manifests are damaged or
-/// missing. Writes nothing if a number names no such backup.
+/// Lets the protected or archived backups with these numbers expire, and gives up those whose manifests are
+/// damaged or missing. Writes nothing if a number names no such backup.
 fn release_backups(
     repository: &Repository,
     catalog: &Catalog,
@@ -403,7 +496,7 @@ fn release_backups(
         // An interrupted trim leaves two manifests with one number. If one is damaged, only that one is meant.
         if !is_released {
             for backup in catalog.backups.iter().filter(|backup| backup.name.number == *number) {
-                is_released |= policy.release(&backup.name);
+                is_released |= policy.release(backup);
             }
         }
         if !is_released {
@@ -411,7 +504,7 @@ fn release_backups(
             return Err(Error::new(
                 Kind::Usage,
                 message,
-                "`rusty-kv backup --list DIR` shows the protected ones",
+                "`rusty-kv backup --list DIR` shows the protected and the archived ones, which can be released",
             ));
         }
     }
@@ -425,67 +518,4 @@ fn release_backups(
 }
 
 #[cfg(test)]
-mod tests {
-    use proto::v1::FreezeResponse;
-
-    use super::*;
-    use crate::repository::OpenMode;
-    use tempfile::tempdir;
-
-    #[test]
-    fn a_new_cluster_of_the_same_name_deletes_its_own_old_backups_and_no_others() {
-        let folder = tempdir().unwrap();
-        let repository = Arc::new(Repository::open(folder.path(), OpenMode::Write).unwrap());
-        let pruner = Pruner::open(repository.clone(), Some(1), b"", &[]).unwrap();
-        let save = |cluster: &str, key: &str| {
-            let head = FreezeResponse { cluster_name: "home".into(), ..Default::default() };
-            let mut manifest = Manifest::begin(&head, cluster.into(), b"");
-            let file = repository
-                .add_key_file(format!("{{\"key\":\"{key}\",\"value\":\"\"}}\n").as_bytes())
-                .unwrap();
-            manifest.files.push(file.to_hex().to_string());
-            repository.complete(&manifest).unwrap();
-            file
-        };
-
-        let first = save("old", "a");
-        let second = save("old", "b");
-        let third = save("new", "c");
-        let fourth = save("new", "d");
-
-        assert_eq!(pruner.prune("new").unwrap().others, 2);
-        let numbers: Vec<u64> = repository.manifests().unwrap().iter().map(|name| name.number).collect();
-        assert_eq!(numbers, [1, 2, 4]);
-        let is_there = [first, second, third, fourth].map(|file| repository.keys(&file).is_some());
-        assert_eq!(is_there, [true, true, false, true]);
-    }
-
-    #[test]
-    fn a_backup_goes_early_only_if_that_helps() {
-        let folder = tempdir().unwrap();
-        let repository = Arc::new(Repository::open(folder.path(), OpenMode::Write).unwrap());
-        let manifest = Manifest::begin(&FreezeResponse::default(), "own".into(), b"");
-        save_policy(&repository, &Policy::initial(&[])).unwrap();
-        let (first, _) = (repository.complete(&manifest).unwrap(), repository.complete(&manifest).unwrap());
-        let fetched = repository.add_key_file(b"fetched").unwrap();
-        let orphan = repository.add_key_file(b"orphan").unwrap();
-        let free_space = |keep, missing_bytes| {
-            let referenced = ReferencedFiles { keys: [fetched].into(), ..ReferencedFiles::default() };
-            let pending =
-                PendingBackup { manifest: manifest.clone(), referenced, missing_bytes, is_retry: false };
-            let pruned =
-                Pruner::open(repository.clone(), Some(keep), b"", &[]).unwrap().free_space(&pending).unwrap();
-            pruned.deleted.into_iter().map(|backup| backup.name).collect::<Vec<_>>()
-        };
-
-        assert_eq!(free_space(3, 0), []);
-        assert_eq!(free_space(2, u64::MAX), []);
-        assert_eq!(free_space(1, u64::MAX), []);
-        assert_eq!(Catalog::read(&repository).unwrap().policy(&repository).unwrap().keep, Some(7));
-        assert_eq!(free_space(2, 0), [first]);
-        assert_eq!(free_space(1, 0), [], "the last complete backup stays");
-
-        repository.flush().unwrap();
-        assert_eq!([fetched, orphan].map(|file| repository.keys(&file).is_some()), [true, false]);
-    }
-}
+mod tests;

@@ -6,7 +6,7 @@
 //! - An attempt that saves an [old value](OldValues) does not count, so a backup may take any time. The number
 //!   of other attempts is bounded, so a backup that is slower than the cluster's writers still ends.
 //! - If the disk is full, space is [freed](crate::prune) and the backup is tried again, until no backup is
-//!   left to trim.
+//!   left to delete or trim.
 //! - The cluster learns only of complete backups of all keys, and never of stale ones.
 //! - A stale backup, which is read from one board without a quorum, uses only one snapshot, because no other
 //!   node could help.
@@ -123,7 +123,7 @@ impl Saver<'_> {
                 spawn_blocking(move || pruner.free_space(&pending).map(|pruned| (pruned, pending))).await;
             let (pruned, pending) = pruned.expect("deleting files does not panic")?;
 
-            let is_hopeless = is_retry && pruned.trimmed.is_empty();
+            let is_hopeless = is_retry && pruned.deleted.is_empty() && pruned.trimmed.is_empty();
             let has_faults = matches!(pruned.blocker, Some(PruneBlocker::Bookkeeping(_)));
             *freed = Some(pruned.after(freed.take().unwrap_or_default()));
             if has_faults {

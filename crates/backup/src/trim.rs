@@ -1,16 +1,17 @@
-//! Trims a protected backup on a full disk, by removing its buckets with deletion rules. Otherwise the loss
-//! of one key would keep all the camera pictures of that backup for ever.
+//! Trims a backup by removing its buckets with deletion rules. Otherwise the loss of one key would keep all
+//! the camera pictures of that backup. A protected backup is trimmed only on a full disk, and an archived one
+//! always.
 //!
-//! - A bucket that has itself had a loss stays.
-//! - The new manifest is protected before it exists, and durable before the old one is deleted. An
-//!   interruption may leave both, and the next trim then finishes the work.
+//! - A protected backup keeps a bucket that has itself had a loss.
+//! - The new manifest inherits any protection before it exists, and is durable before the old one is deleted.
+//!   An interruption may leave both, and a later run then finishes the work.
 
 use client::Error;
 use proto::v1::BackupRecord;
 
 use crate::{
-    loss::{FolderLoss, folder_of},
-    manifest::Manifest,
+    loss::FolderLoss,
+    manifest::{Bucket, Manifest},
     policy_file::save_policy,
     record::{hash_of, line_of, size_of},
     referenced::ReferencedFiles,
@@ -19,26 +20,38 @@ use crate::{
 };
 
 /// A backup to trim, with its name, manifest and key files from before the trim.
+#[derive(Clone)]
 pub struct TrimPlan {
     pub name: ManifestName,
     manifest: Manifest,
     files: Vec<blake3::Hash>,
     /// The buckets whose keys are removed.
-    buckets: Vec<String>,
+    buckets: Vec<Bucket>,
+    /// Whether the new manifest marks the backup as archived.
+    archives: bool,
 }
 
 impl TrimPlan {
-    /// Chooses the buckets to remove from a backup; `None` if there are none, or if the backup is damaged.
+    /// Plans to trim a protected backup; `None` if it has no bucket to give up, or is damaged.
     pub fn plan(repository: &Repository, name: &ManifestName, losses: &[FolderLoss]) -> Option<TrimPlan> {
+        TrimPlan::sparing(repository, name, losses).filter(|plan| !plan.buckets.is_empty())
+    }
+
+    /// Plans to archive a backup; `None` if it is damaged.
+    pub fn archive(repository: &Repository, name: &ManifestName) -> Option<TrimPlan> {
+        TrimPlan::sparing(repository, name, &[]).map(|plan| TrimPlan { archives: true, ..plan })
+    }
+
+    /// Chooses the buckets to remove, sparing those with `losses`; `None` if the backup is damaged.
+    fn sparing(repository: &Repository, name: &ManifestName, losses: &[FolderLoss]) -> Option<TrimPlan> {
         let manifest = repository.manifest(name).ok()?.ok()?;
         let files = manifest.files.iter().map(|file| file.parse().ok()).collect::<Option<Vec<_>>>()?;
 
-        let candidates: Vec<&String> = manifest
+        let candidates: Vec<&Bucket> = manifest
             .buckets
             .iter()
-            .filter(|bucket| bucket.keep_s > 0 || bucket.deletes_oldest)
-            .map(|bucket| &bucket.name)
-            .filter(|bucket| losses.iter().all(|loss| loss.folder != format!("{bucket}/")))
+            .filter(|bucket| bucket.is_transient())
+            .filter(|bucket| losses.iter().all(|loss| loss.folder != format!("{}/", bucket.name)))
             .collect();
 
         // Only buckets that still have keys in the backup are worth removing.
@@ -46,13 +59,13 @@ impl TrimPlan {
         for file in &manifest.files {
             let records = repository.records(file)?;
             for &bucket in &candidates {
-                if !buckets.contains(bucket) && records.iter().any(|record| is_in(bucket, record)) {
+                if !buckets.contains(bucket) && records.iter().any(|record| bucket.has_key(&record.key)) {
                     buckets.push(bucket.clone());
                 }
             }
         }
 
-        (!buckets.is_empty()).then(|| TrimPlan { name: name.clone(), manifest, files, buckets })
+        Some(TrimPlan { name: name.clone(), manifest, files, buckets, archives: false })
     }
 
     /// Adds the files that the trimmed backup will need to `referenced`. A key file that loses some of its
@@ -72,7 +85,8 @@ impl TrimPlan {
     /// Replaces the manifest. The caller deletes the files that are no longer needed.
     pub fn apply(&self, repository: &Repository, policy: &mut Policy) -> Result<BackupSummary, Error> {
         let mut manifest = self.manifest.clone();
-        manifest.trimmed.extend_from_slice(&self.buckets);
+        manifest.trimmed.extend(self.buckets.iter().map(|bucket| bucket.name.clone()));
+        manifest.archived |= self.archives;
         manifest.files.clear();
         manifest.keys = 0;
         manifest.bytes = 0;
@@ -91,8 +105,10 @@ impl TrimPlan {
         }
 
         // The order of these steps keeps the backup protected if the trim is interrupted.
-        policy.inherit(&self.name, &ManifestName::of(self.name.number, &manifest));
-        save_policy(repository, policy)?;
+        if policy.protects(&self.name) {
+            policy.inherit(&self.name, &ManifestName::of(self.name.number, &manifest));
+            save_policy(repository, policy)?;
+        }
         let name = repository.complete_as(self.name.number, &manifest)?;
         repository.delete_manifests(std::slice::from_ref(&self.name))?;
         policy.inventory.retain(|backup| backup.name != self.name);
@@ -103,13 +119,9 @@ impl TrimPlan {
     fn remaining(&self, repository: &Repository, file: &blake3::Hash) -> Result<Vec<BackupRecord>, Error> {
         let mut records =
             repository.records(&file.to_hex()).ok_or_else(|| repository.damaged(FileKind::Keys, file))?;
-        records.retain(|record| !self.buckets.iter().any(|bucket| is_in(bucket, record)));
+        records.retain(|record| !self.buckets.iter().any(|bucket| bucket.has_key(&record.key)));
         Ok(records)
     }
-}
-
-fn is_in(bucket: &str, record: &BackupRecord) -> bool {
-    folder_of(&record.key).strip_suffix(b"/") == Some(bucket.as_bytes())
 }
 
 #[cfg(test)]

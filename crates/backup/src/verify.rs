@@ -51,6 +51,8 @@ pub struct VerifyReport {
     pub damage: Vec<String>,
     /// The part of `damage` that is in the policy and the manifests.
     pub faults: Option<Faults>,
+    /// The archived backups with a damaged key file that no newer backup has.
+    pub damaged_archives: Vec<u64>,
     /// The manifests that could not be read, so that their files were not checked.
     skipped_manifests: Vec<ManifestName>,
     damaged_blobs: Vec<blake3::Hash>,
@@ -132,6 +134,7 @@ impl VerifyReport {
                 self.incomplete.insert(0, name.number);
             }
 
+            let known_damage = self.damage.len();
             for file in &manifest.files {
                 let Ok(hash) = blake3::Hash::from_hex(file) else {
                     self.damage.push(format!("{} refers to an invalid file name", path.display()));
@@ -141,6 +144,9 @@ impl VerifyReport {
                 {
                     with_blobs.push((hash, incomplete.clone()));
                 }
+            }
+            if manifest.archived && self.damage.len() > known_damage {
+                self.damaged_archives.push(name.number);
             }
 
             if self

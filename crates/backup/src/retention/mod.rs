@@ -13,8 +13,10 @@
 //! - so is one whose successor has [lost much of a folder](super::loss), if that is the folder's oldest loss.
 //!   Its largest and its newest loss protect a backup until another one takes that place. So a folder that
 //!   changes every day does not fill the disk, and a trifle does not use up its protection;
+//! - some expired backups are [archived](archive) instead of deleted;
 //! - backups of other clusters never expire: one of them may be all that is left of its cluster.
 
+mod archive;
 mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,8 +41,10 @@ pub struct BackupSummary {
     pub bytes: u64,
     pub is_complete: bool,
     pub is_stale: bool,
-    /// The buckets that were removed from the backup because the disk was full.
+    /// The buckets that were removed from the backup because the disk was full, or to archive it.
     pub trimmed: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_archived: bool,
 }
 
 /// The contents of `retention.json`. Backups are identified by the file names of their manifests, because a
@@ -58,7 +62,7 @@ pub struct Policy {
     /// this field, and they then stay until they are released.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     replaceable: BTreeSet<String>,
-    /// The backups that the user has released. They are never protected again.
+    /// The backups that the user has released. They are never protected or archived again.
     released: BTreeSet<String>,
     /// Each backup's comparison with its successor. It is stored because the successor will expire, and
     /// because comparing reads all keys. Version 0.3 drops this field, and still honours `protected`.
@@ -125,7 +129,13 @@ impl BackupSummary {
             is_complete: manifest.is_complete(),
             is_stale: manifest.stale.is_some(),
             trimmed: manifest.trimmed.clone(),
+            is_archived: manifest.archived,
         }
+    }
+
+    /// Whether the backup is still as it was made: neither trimmed nor archived.
+    fn is_original(&self) -> bool {
+        self.trimmed.is_empty() && !self.is_archived
     }
 
     /// Whether this backup is of the same series as the other, and no less reliable.
@@ -154,15 +164,16 @@ impl Policy {
         present: &[ManifestName],
         mut compare: impl FnMut(&ManifestName, &ManifestName) -> Option<SuccessorDiff>,
     ) {
-        let unreleased: Vec<usize> =
-            (0..backups.len()).filter(|at| !self.released.contains(&backups[*at].name.file)).collect();
-        for &at in &unreleased {
+        let candidates: Vec<usize> = (0..backups.len())
+            .filter(|&at| !backups[at].is_archived && !self.released.contains(&backups[at].name.file))
+            .collect();
+        for &at in &candidates {
             self.compare_with_successor(backups, at, &mut compare);
         }
 
         // Replaceable protection is decided afresh each time. It depends on later losses, so all comparisons
         // come first.
-        for at in unreleased {
+        for at in candidates {
             let file = &backups[at].name.file;
             if self.replaceable.remove(file) {
                 self.protected.remove(file);
@@ -301,16 +312,18 @@ impl Policy {
         self.protected.contains(&name.file)
     }
 
-    /// Ends a backup's protection for good. Returns false if it is neither protected nor already released.
-    pub fn release(&mut self, name: &ManifestName) -> bool {
-        if self.protected.remove(&name.file) {
-            self.released.insert(name.file.clone());
+    /// Lets a protected or archived backup expire for good. Returns false if it is neither, nor already
+    /// released.
+    pub fn release(&mut self, backup: &BackupSummary) -> bool {
+        let file = &backup.name.file;
+        if self.protected.remove(file) || backup.is_archived {
+            self.released.insert(file.clone());
         }
-        self.released.contains(&name.file)
+        self.released.contains(file)
     }
 
-    /// Returns the backups that may be deleted. `pending` is a new backup that still needs space. It counts
-    /// as a successor, but never as the only one.
+    /// Returns the backups that may be deleted, including those that [`Policy::to_archive`] would spare.
+    /// `pending` is a new backup that still needs space. It counts as a successor, but never as the only one.
     pub fn expired(
         &self,
         backups: &[BackupSummary],
@@ -349,6 +362,7 @@ impl Policy {
     }
 
     /// Returns this cluster's backups that have at least `keep` successors, including the protected backups.
+    /// An archived backup needs only one, because it had `keep` of them once.
     fn beyond_keep<'a>(
         &self,
         backups: &'a [BackupSummary],
@@ -359,17 +373,17 @@ impl Policy {
             let Some(keep) = self.keep_for(&backup.prefix) else { return false };
             let newer = successors(backups, *at).count();
             let pending = usize::from(pending.is_some_and(|pending| pending.can_stand_in_for(backup)));
-            backup.cluster_id == cluster_id && newer > 0 && newer + pending >= keep as usize
+            backup.cluster_id == cluster_id
+                && newer > 0
+                && (backup.is_archived || newer + pending >= keep as usize)
         };
         backups.iter().enumerate().filter(is_beyond).map(|(_, backup)| backup).collect()
     }
 }
 
-/// Returns the newer, untrimmed backups that can stand in for `backups[at]`, oldest first.
+/// Returns the newer, original backups that can stand in for `backups[at]`, oldest first.
 fn successors(backups: &[BackupSummary], at: usize) -> impl Iterator<Item = &BackupSummary> {
-    backups[at + 1..]
-        .iter()
-        .filter(move |newer| newer.trimmed.is_empty() && newer.can_stand_in_for(&backups[at]))
+    backups[at + 1..].iter().filter(move |newer| newer.is_original() && newer.can_stand_in_for(&backups[at]))
 }
 
 #[cfg(test)]

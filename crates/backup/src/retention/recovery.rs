@@ -26,7 +26,8 @@ impl Policy {
         for (at, backup) in backups.iter().enumerate() {
             let Some(next) = successors(backups, at).next() else { continue };
             let file = &backup.name.file;
-            let is_decided = policy.protected.contains(file) || policy.released.contains(file);
+            let is_decided =
+                backup.is_archived || policy.protected.contains(file) || policy.released.contains(file);
             if !is_decided && !can_compare_again(backups, backup, next) {
                 policy.protected.insert(file.clone());
                 policy.precautionary.insert(file.clone(), count_lost(&backup.name, &next.name));
@@ -64,9 +65,9 @@ impl Policy {
     }
 }
 
-/// Whether all backups from `old` to `next` are still there and untrimmed. Otherwise the one that showed a
+/// Whether all backups from `old` to `next` are still there and original. Otherwise the one that showed a
 /// loss may be gone.
 fn can_compare_again(backups: &[BackupSummary], old: &BackupSummary, next: &BackupSummary) -> bool {
     (old.name.number..next.name.number)
-        .all(|number| backups.iter().any(|backup| backup.name.number == number && backup.trimmed.is_empty()))
+        .all(|number| backups.iter().any(|backup| backup.name.number == number && backup.is_original()))
 }

@@ -19,6 +19,7 @@ fn backup(number: u64, keys: u64, is_complete: bool) -> BackupSummary {
         is_complete,
         is_stale: false,
         trimmed: Vec::new(),
+        is_archived: false,
     }
 }
 
@@ -70,8 +71,8 @@ fn protection_lasts_until_released() {
     }
     assert_eq!(numbers(&backups), [2, 6, 7]);
 
-    assert!(!policy.release(&backups[1].name));
-    assert!(policy.release(&backups[0].name));
+    assert!(!policy.release(&backups[1]));
+    assert!(policy.release(&backups[0]));
     prune(&mut policy, &mut backups, None);
     assert_eq!(numbers(&backups), [6, 7]);
 }
@@ -260,7 +261,7 @@ fn nights(seed: u32, bug: Option<Bug>) -> Result<(), String> {
         }
 
         if let Some(chosen) = backups.get(random.usize(..12))
-            && policy.release(&chosen.name)
+            && policy.release(chosen)
         {
             released.push(chosen.name.number);
         }

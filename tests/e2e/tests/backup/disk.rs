@@ -266,3 +266,49 @@ fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
         cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
     });
 }
+
+#[test]
+#[ignore = "end-to-end"]
+fn an_archived_backup_keeps_a_deleted_file_until_the_disk_is_full() {
+    e2e::in_sandbox(async || {
+        let cluster = Cluster::new("archived", 1, Discovery::Alone).formed().await;
+        let client = cluster.client(Duration::from_secs(30)).await;
+        let shell = |script| assert!(Command::new("sh").args(["-ec", script]).status().unwrap().success());
+        shell("mkdir /run/usb; mount -t tmpfs -o size=12000000 usb /run/usb");
+        let backup = |args: &[&str]| {
+            e2e::expect_exit(&cluster.command(&[&["backup", "/run/usb/home"], args].concat()), 0)
+        };
+
+        cluster.cli(&["bucket", "create", "cams", "--keep", "30d"], 0);
+        for (number, key) in (0..).zip(["photos/0", "photos/1", "photos/2", "cams/video"]) {
+            Noise::new(number, 2_000_000).store(&client, key).await;
+        }
+        backup(&[]);
+        cluster.cli(&["rm", "photos/0"], 0);
+        Noise::new(4, 1_000).store(&client, "cams/video").await;
+        (2..=7).for_each(|_| drop(backup(&[])));
+
+        // The eighth backup fits only without the first one's video.
+        Noise::new(5, 5_000_000).store(&client, "photos/3").await;
+        assert!(backup(&[]).contains("archived backup 1 from"));
+        assert!(backup(&["--list"]).contains("complete, archived, without cams/"));
+        cluster.cli(
+            &["restore", "/run/usb/home", "--number", "1", "--prefix", "photos/0", "--to", "/run/out"],
+            0,
+        );
+
+        Noise::new(6, 2_000_000).store(&client, "photos/4").await;
+        let printed = backup(&[]);
+        assert!(printed.contains("the disk was full; deleted backup 1 from"), "{printed}");
+
+        // Without a free block for its new manifest, the tenth backup is deleted instead of archived.
+        Noise::new(7, 300_000).store(&client, "cams/video").await;
+        backup(&[]);
+        cluster.cli(&["rm", "photos/1"], 0);
+        Noise::new(8, 1_000).store(&client, "cams/video").await;
+        (11..=16).for_each(|_| drop(backup(&[])));
+        shell("! cp /dev/urandom /run/usb/filler");
+        assert!(backup(&[]).contains("deleted backup 10 from"));
+        backup(&["--verify"]);
+    });
+}

@@ -15,11 +15,11 @@ pub struct Backup {
     /// Save only keys that begin with this
     #[arg(long, value_parser = selector(), conflicts_with_all = ["verify", "list"])]
     pub prefix: Option<Bytes>,
-    /// Keep this many backups in the directory and delete older ones; the directory remembers it, with --prefix for that prefix only [default: as last
-    /// time, at first 7]
+    /// Keep this many backups in the directory and delete older ones; from 7 on, weekly and monthly ones with deleted files stay too. The directory
+    /// remembers it, with --prefix for that prefix only [default: as last time, at first 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
     pub keep: Option<u32>,
-    /// Make a backup, and release backup N, which is protected because the next one had lost many of its files, or whose file in `moments` is damaged or missing
+    /// Make a backup, and release backup N, which is protected or archived because the next one had lost files, or whose file in `moments` is damaged or missing
     #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
     pub release: Vec<u64>,
     /// Also save the private keys of a closed cluster's certificate authorities, so that a new cluster can

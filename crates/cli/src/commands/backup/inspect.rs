@@ -66,7 +66,9 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     } else if let Some(keep) = policy.keep
         && !policy.is_recovered
     {
-        format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
+        let has_archived = catalog.backups.iter().any(|backup| backup.is_archived);
+        let others = if has_archived { "archived and protected" } else { "protected" };
+        format!("the directory keeps {}, and {others} ones", counted(keep.into(), "complete backup"))
     } else {
         "the directory keeps all backups; the next backup says why".to_owned()
     };
@@ -88,6 +90,9 @@ fn row(backup: &ListedBackup) -> [String; 7] {
 
     let stale = if backup.contents.as_ref().is_some_and(|contents| contents.stale) { ", stale" } else { "" };
     let mut state = format!("{}{stale}{}", backup.state, if backup.protected { ", protected" } else { "" });
+    if backup.contents.as_ref().is_some_and(|contents| contents.archived) {
+        state.push_str(", archived");
+    }
     for bucket in backup.contents.iter().flat_map(|contents| &contents.trimmed) {
         state.push_str(&format!(", without {}/", clean(bucket)));
     }
@@ -106,6 +111,11 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     console.json(&verified_json(&report))?;
     for damage in &report.damage {
         console.warn(damage);
+    }
+    for number in &report.damaged_archives {
+        console.warn(&format!(
+            "the archived backup {number} is damaged; `rusty-kv backup DIR --release {number}` deletes it"
+        ));
     }
     if let Some(error) = &report.unrecorded {
         console.warn(&format!("the next backup will not know this result: {}", error.message));
@@ -153,6 +163,7 @@ fn listed_json(backup: &BackupSummary, protected: bool) -> ListedBackup {
         keys: backup.keys,
         bytes: backup.bytes,
         stale: backup.is_stale,
+        archived: backup.is_archived,
         trimmed: backup.trimmed.clone(),
     };
 

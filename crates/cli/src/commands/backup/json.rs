@@ -25,6 +25,9 @@ pub struct Backup {
     pub pruned: Vec<u64>,
     /// The numbers of the backups that are exempt from `--keep`, because their successors lost files.
     pub protected: Vec<u64>,
+    /// The numbers of the backups that this run has archived instead of deleting them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub archived: Vec<u64>,
     /// The protected backups that gave up their buckets with deletion rules, because the disk was full.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub trimmed: Vec<u64>,
@@ -58,7 +61,10 @@ pub struct BackupContents {
     pub bytes: u64,
     /// Whether the backup was made with `--stale`.
     pub stale: bool,
-    /// The buckets that were removed from the backup when the disk was full.
+    /// Whether the backup stays beyond `--keep` for a week's or a month's deleted files.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub archived: bool,
+    /// The buckets that were removed from the backup when the disk was full, or when it was archived.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub trimmed: Vec<String>,
 }

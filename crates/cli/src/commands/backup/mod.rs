@@ -2,7 +2,7 @@
 //!
 //! The crate `backup` does the work; this module runs its steps and reports on them. A new backup *prunes*
 //! (deletes) the old ones beyond `--keep`. A backup is *protected* from that if its successor has lost many
-//! of its files; `--release` ends the protection.
+//! of its files, and some are *archived* for smaller losses; `--release` ends both.
 
 mod args;
 mod inspect;
@@ -187,7 +187,13 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         ));
     }
 
-    console.json(&to_json(&saved, &pruned.after(freed)))?;
+    let pruned = pruned.after(freed);
+    if !pruned.archived.is_empty() {
+        let archived = describe_backups(&pruned.archived);
+        console.message(&format!("archived {archived}, for files that were deleted or overwritten later"));
+    }
+
+    console.json(&to_json(&saved, &pruned))?;
     if saved.manifest.keys == 0 && !prefix.is_empty() {
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
     }
@@ -428,6 +434,7 @@ fn to_json(saved: &SavedBackup, pruned: &PruneReport) -> json::Backup {
         new_bytes: saved.written.bytes,
         missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
         pruned: pruned.deleted.iter().map(|backup| backup.name.number).collect(),
+        archived: pruned.archived.iter().map(|backup| backup.name.number).collect(),
         trimmed: pruned.trimmed.iter().map(|backup| backup.name.number).collect(),
         protected: pruned.protected.iter().map(|protected| protected.backup.name.number).collect(),
         stale,
