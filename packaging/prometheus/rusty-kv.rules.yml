@@ -330,7 +330,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The last backup of {{ $labels.subject }} is more than 3 days old"
+          summary: "{{ $labels.subject }} has had no backup for more than 3 days"
           description: >-
             Run `sudo rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` on the board with the
             disk.

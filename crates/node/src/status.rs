@@ -178,6 +178,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
             under_voltage: node.hardware.under_voltage(Instant::now()),
             sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.totals()),
             data_in_memory: node.hardware.data_in_memory(),
+            backup_timer_ms: node.hardware.backup_timer_ms(),
             blobs_damaged: node.blobs.damaged(),
             values_repaired: node.damage.repaired.get(),
             uptime_s: node.started.elapsed().as_secs(),

@@ -1,14 +1,28 @@
-//! Checks of a board's clock and power supply.
+//! Checks of a board's clock, power supply and backup timers.
 
 use std::{
     fs,
     path::{Path, PathBuf},
+    time::UNIX_EPOCH,
 };
 
 /// 2025-01-01, in milliseconds since 1970. A clock that shows an earlier time was never set.
 pub const CLOCK_SET_FROM_MS: u64 = 1_735_689_600_000;
 /// Where the kernel lists its sensors.
 pub const SENSORS: &str = "/sys/class/hwmon";
+
+/// Where systemd links the enabled timers, relative to the root directory.
+pub const ENABLED_TIMERS: &str = "etc/systemd/system/timers.target.wants";
+
+/// Returns when the oldest timer for nightly backups was enabled, in milliseconds since 1970; `None` if there
+/// is none. `root` is the board's root directory.
+pub fn backup_timer_ms(root: &Path) -> Option<u64> {
+    let links = fs::read_dir(root.join(ENABLED_TIMERS)).ok()?.flatten();
+    let timers = links.filter(|link| link.file_name().to_string_lossy().starts_with("rusty-kv-backup@"));
+    // This is the time of the link. That of the unit changes with each upgrade.
+    let enabled = timers.filter_map(|link| link.metadata().ok()?.modified().ok()).min()?;
+    Some(enabled.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
+}
 
 /// Whether the kernel considers the clock synchronized. A board without a battery boots in the past and
 /// learns the time only from the network.

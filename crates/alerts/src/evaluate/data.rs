@@ -5,7 +5,7 @@ use std::time::Duration;
 use replica::state::PurgedFiles;
 use rules::health::{
     Condition,
-    thresholds::{BACKUP_OLD_S, CAMERA_GRACE_MAX_S, PURGE_QUIET_S, RETENTION_QUIET_S},
+    thresholds::{CAMERA_GRACE_MAX_S, PURGE_QUIET_S, RETENTION_QUIET_S},
 };
 
 use super::{
@@ -14,10 +14,7 @@ use super::{
     verdicts::{AlertCheck, AlertSubject, Verdicts},
 };
 use crate::{
-    facts::{
-        BucketFacts, CameraClock, CameraFacts, ClusterFacts, MirrorFacts, is_in_future, is_plausible,
-        is_short,
-    },
+    facts::{BucketFacts, CameraClock, CameraFacts, ClusterFacts, MirrorFacts, is_short},
     report::Alert,
 };
 
@@ -87,13 +84,6 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
     }
 
     backups::evaluate(verdicts, data);
-    let condition = Condition::BackupOld;
-    let subject = AlertSubject::named(&facts.own_status().cluster_name);
-    verdicts.add(
-        condition,
-        subject,
-        backup_old(facts, data.last_backup_ms, verdicts.open(condition, subject)),
-    );
 }
 
 /// Checks whether a camera has sent nothing for longer than its limit. `open` is its current alert, if any.
@@ -170,24 +160,6 @@ fn trash_purged(facts: &ClusterFacts, name: &str, purged: PurgedFiles) -> AlertC
     })
 }
 
-/// Checks whether the last backup is too old, or dated in the future. A cluster that never had a backup gets
-/// no alert, because it may have copies elsewhere.
-fn backup_old(facts: &ClusterFacts, last_ms: Option<u64>, open: Option<&Alert>) -> AlertCheck {
-    let Some(last_ms) = last_ms.filter(|ms| is_plausible(*ms)) else { return AlertCheck::Clear };
-    let due_ms = last_ms.saturating_add(BACKUP_OLD_S * 1_000);
-    // Only a new backup ends the alert, not a clock that goes back.
-    let is_same_backup = open.is_some_and(|open| open.since_ms == Some(due_ms));
-    let now_ms = facts.now().map_or(0, |now| now.ms);
-
-    if !is_same_backup && now_ms <= due_ms {
-        return AlertCheck::when(is_in_future(last_ms, now_ms), || {
-            "the last backup is dated in the future, so its age is unknown; check the boards' clocks".into()
-        });
-    }
-    let message = format!("the last backup is more than {} old", format_duration(BACKUP_OLD_S));
-    AlertCheck::Holds { message, since_ms: Some(due_ms) }
-}
-
 /// Checks whether a mirror's remote copy is incomplete, or a board cannot find it.
 fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     AlertCheck::when(proof.is_incomplete || !proof.stray_boards.is_empty(), || {
@@ -225,7 +197,7 @@ fn mirror_behind(facts: &ClusterFacts, mirror: &MirrorFacts, is_open: bool) -> A
 }
 
 /// Formats a duration in the largest unit of which it has at least two, rounded down.
-fn format_duration(seconds: u64) -> String {
+pub(super) fn format_duration(seconds: u64) -> String {
     let units = [(DAY_S, "days"), (HOUR_S, "hours"), (60, "minutes")];
     let (unit_s, unit) = units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));
     format!("{} {unit}", seconds / unit_s)

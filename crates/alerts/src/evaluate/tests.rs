@@ -598,6 +598,29 @@ fn backup_is_old_until_there_is_a_new_one() {
     assert_eq!(facts.alerts(), NONE);
 }
 
+#[test]
+fn timer_that_never_worked_counts_as_an_old_backup() {
+    let mut facts = healthy();
+    health(facts.of(2)).backup_timer_ms = Some(ago(3 * DAY_S).ms);
+    assert_eq!(facts.alerts(), NONE);
+    for enabled_ms in [NEXT_YEAR.ms, ago(3 * DAY_S + 1).ms] {
+        health(facts.of(2)).backup_timer_ms = Some(enabled_ms);
+        assert_eq!(facts.alerts(), ["backup-old home"]);
+    }
+    facts.recorded = evaluate(&facts).alerts;
+
+    // The alert outlasts the timer's board, and ends with the timer or with a backup.
+    let mut status = facts.statuses.remove(&NodeId(2)).unwrap();
+    assert!(facts.alerts().contains(&"backup-old home".into()));
+    health(&mut status).backup_timer_ms = None;
+    facts.statuses.insert(NodeId(2), status);
+    assert_eq!(facts.alerts(), NONE);
+
+    health(facts.of(2)).backup_timer_ms = Some(ago(9 * DAY_S).ms);
+    facts.stored().last_backup_ms = Some(NOW_MS);
+    assert_eq!(facts.alerts(), NONE);
+}
+
 const NEXT_YEAR: WallTime = WallTime { ms: NOW_MS + 365 * DAY_S * 1_000, is_certain: false };
 
 #[test]

@@ -1,5 +1,5 @@
-//! Recent measurements of the board: its supply voltage, the latency of its disk, and whether its data
-//! directory is only in memory.
+//! Recent measurements of the board: its supply voltage, the latency of its disk, whether its data
+//! directory is only in memory, and whether it has a backup timer.
 
 mod sampling;
 
@@ -32,6 +32,8 @@ pub struct Hardware {
     syncs: Mutex<VecDeque<HistogramTotals>>,
     /// Whether the data directory is in memory although the configuration does not allow that.
     data_in_memory: AtomicBool,
+    /// The last result of [`rules::board::backup_timer_ms`].
+    backup_timer_ms: Mutex<Option<u64>>,
 }
 
 impl Hardware {
@@ -52,6 +54,14 @@ impl Hardware {
 
     pub fn data_in_memory(&self) -> bool {
         self.data_in_memory.load(Relaxed)
+    }
+
+    pub fn record_backup_timer(&self, enabled_ms: Option<u64>) {
+        *self.backup_timer_ms.lock().unwrap() = enabled_ms;
+    }
+
+    pub fn backup_timer_ms(&self) -> Option<u64> {
+        *self.backup_timer_ms.lock().unwrap()
     }
 
     pub fn record_syncs(&self, totals: HistogramTotals) {

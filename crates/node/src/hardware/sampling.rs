@@ -1,5 +1,5 @@
-//! Samples the supply voltage and the latency of the disk. The service's sandbox has no `vcgencmd`, so the voltage
-//! comes from the kernel's sensor.
+//! Samples the supply voltage, the latency of the disk and the backup timers. The service's sandbox has no
+//! `vcgencmd`, so the voltage comes from the kernel's sensor.
 
 use std::{
     fs,
@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rules::board::{SENSORS, voltage_alarm};
+use rules::board::{SENSORS, backup_timer_ms, voltage_alarm};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::Hardware;
@@ -18,10 +18,13 @@ const SYNC_PERIOD: Duration = Duration::from_secs(60);
 /// One read every 2 s: the kernel asks the firmware that often, and shows only the last result.
 const VOLTAGE_READS_PER_PERIOD: u32 = 30;
 
-/// Records samples of the sync latency and the voltage in `hardware`. Runs as long as the node.
+/// Records samples of the board in `hardware`. Runs as long as the node.
 pub async fn watch_hardware(hardware: Arc<Hardware>, counts: Arc<Counters>, shutdown: Shutdown) {
     while !shutdown.is_stopping() {
         hardware.record_syncs(counts.log_syncs.totals());
+        if let Ok(enabled_ms) = spawn_blocking(|| backup_timer_ms(Path::new("/"))).await {
+            hardware.record_backup_timer(enabled_ms);
+        }
 
         // The driver may be loaded after the node has started.
         let Ok(Some(alarm)) = spawn_blocking(|| voltage_alarm(Path::new(SENSORS))).await else {
@@ -44,6 +47,23 @@ mod tests {
     use storage::testing::Scratch;
 
     use super::*;
+
+    #[test]
+    fn oldest_backup_timer_is_found() {
+        let dir = Scratch::create();
+        let root = dir.join("root");
+        let enable = |unit: &str, ms| {
+            let timers = root.join(rules::board::ENABLED_TIMERS);
+            fs::create_dir_all(&timers).unwrap();
+            let time = std::time::UNIX_EPOCH + Duration::from_millis(ms);
+            fs::File::create(timers.join(unit)).unwrap().set_modified(time).unwrap();
+        };
+        enable("fstrim.timer", 1_000);
+        assert_eq!(backup_timer_ms(&root), None);
+        enable("rusty-kv-backup@a.timer", 3_000);
+        enable("rusty-kv-backup@b.timer", 2_000);
+        assert_eq!(backup_timer_ms(&root), Some(2_000));
+    }
 
     #[test]
     fn sensor_is_found_by_its_name() {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use client::view::{ClusterView, Intent, Standing};
 use client::{Client, Error, Kind, Options, Targets, admission};
+use rules::board::backup_timer_ms;
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -25,7 +26,6 @@ const REQUEST_TIME: Duration = Duration::from_secs(2);
 // These paths are relative to the card's root directory.
 const KEEPALIVED: &str = "usr/sbin/keepalived";
 const ENABLED_SERVICES: &str = "etc/systemd/system/multi-user.target.wants";
-const ENABLED_TIMERS: &str = "etc/systemd/system/timers.target.wants";
 
 /// The facts about the cluster from which the remaining steps follow.
 #[derive(Default)]
@@ -120,7 +120,7 @@ fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
         }
     }
 
-    if cluster.has_backup && !has_unit(&root.join(ENABLED_TIMERS), "rusty-kv-backup@") {
+    if cluster.has_backup && backup_timer_ms(root).is_none() {
         steps.push(
             "this board makes no nightly backup. If its old card did, mount the backup disk again, and run `sudo \
              systemctl enable --now \"$(systemd-escape --path --template=rusty-kv-backup@.timer DIR)\"`"
@@ -143,6 +143,8 @@ fn has_unit(dir: &Path, prefix: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rules::board::ENABLED_TIMERS;
+
     use super::*;
 
     #[test]

@@ -1,5 +1,4 @@
-//! Finds the systemd units of mirrors and backups that fail on this board. Their alerts come late, or never
-//! if no run has succeeded yet.
+//! Finds the systemd units of mirrors and backups that fail on this board. Their alerts come late.
 
 use crate::{
     commands::doctor::{finding::Finding, program::stdout_of},
