@@ -20,7 +20,7 @@ const CONNECTIONS_MAX: usize = 4;
 const VIDEO_BYTES: u64 = 13 << 20;
 
 /// Points the remote `nas:` at a new listener.
-async fn intercept_remote(home: &Home) -> TcpListener {
+pub async fn intercept_remote(home: &Home) -> TcpListener {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = format!("port={}", listener.local_addr().unwrap().port());
     home.rclone.run_ok(&["config", "update", "nas", &port]);

@@ -3,6 +3,7 @@
 mod albums;
 mod bucket;
 mod connections;
+mod names;
 mod parts;
 mod proof;
 mod weak_key;

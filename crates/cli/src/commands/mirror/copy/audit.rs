@@ -11,7 +11,7 @@ use rustix::system::uname;
 use super::{
     bucket::has_files,
     compare::{Comparison, find},
-    names::{is_folder, name_of_file},
+    names::{fallback_name, is_folder, name_of_file},
     position::covers,
     proof::{
         CopyIdentity, identity_if_absent, is_marker_due, is_read_back_due, is_recent_file, marker_name,
@@ -286,6 +286,7 @@ impl Audit<'_> {
         }
 
         // Look up the file and the marker together, so that a briefly absent disk does not count as a loss.
+        names.extend(fallback_name(&self.settings.prefix, file, 1));
         names.push(marker.clone());
         let lookups = self.remote.look_up(&names).await?;
         Ok(lookups.len() == 1 && lookups.get(&marker).is_some_and(Result::is_ok))

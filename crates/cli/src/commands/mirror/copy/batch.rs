@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use super::{
     compare::{Comparison, compare},
     http_source,
-    names::{NAMES_MAX, is_folder, name_of_file, skeleton},
+    names::{NAMES_MAX, fallback_name, is_folder, name_of_file, needs_fallback, skeleton},
 };
 use crate::commands::mirror::{
     machine::{STAGED_MAX_BYTES, cannot_stage, temp_dir_in_memory},
@@ -50,6 +50,8 @@ struct PendingFile<'f> {
     staged: Option<PathBuf>,
     /// Which of the file's names to try next; 0 is the plain name.
     name_number: u32,
+    /// Whether the remote has rejected a name, so that `name_number` counts the fallback names.
+    is_rejected: bool,
 }
 
 impl<'a> BatchSender<'a> {
@@ -80,7 +82,8 @@ impl<'a> BatchSender<'a> {
             let is_plain = access != RemoteAccess::Blind
                 && !file.overwritten
                 && name_of_file(self.prefix, file, 0).is_some();
-            let mut pending = PendingFile { file, staged: None, name_number: (!is_plain).into() };
+            let mut pending =
+                PendingFile { file, staged: None, name_number: (!is_plain).into(), is_rejected: false };
             if file.size <= STAGED_MAX_BYTES {
                 pending.staged = Some(staging_dir.path().join(number.to_string()));
                 match self.stage(&folder, number.to_string().as_ref(), file).await {
@@ -133,6 +136,11 @@ impl<'a> BatchSender<'a> {
                         } else {
                             failures.push((pending.file, "all its names are taken".into()));
                         }
+                    }
+                    Some(FileVerdict::Failed(why))
+                        if !pending.is_rejected && needs_fallback(self.prefix, pending.file, &why) =>
+                    {
+                        waiting.push(PendingFile { name_number: 1, is_rejected: true, ..pending });
                     }
                     Some(FileVerdict::Failed(why)) => failures.push((pending.file, why)),
                     // Not tried yet: a large file is sent alone, and rclone skips one of two folders with
@@ -241,7 +249,7 @@ impl<'a> BatchSender<'a> {
     }
 
     fn current_name(&self, pending: &PendingFile<'_>) -> String {
-        name_of_file(self.prefix, pending.file, pending.name_number)
-            .expect("only a plain name can be missing")
+        let name_of = if pending.is_rejected { fallback_name } else { name_of_file };
+        name_of(self.prefix, pending.file, pending.name_number).expect("a file tries only names that it has")
     }
 }

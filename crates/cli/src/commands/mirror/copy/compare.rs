@@ -5,7 +5,7 @@ use std::{fs::File, path::Path};
 
 use proto::v1::WrittenFile;
 
-use super::names::{NAMES_MAX, name_of_file};
+use super::names::{NAMES_MAX, fallback_name, name_of_file, needs_fallback};
 use crate::commands::mirror::{
     machine::temp_dir_in_memory,
     remote::{LOOKUP_NAMES_MAX, ReadOutcome, Remote, with_retries},
@@ -32,13 +32,41 @@ pub enum Comparison {
 
 /// Looks for each file under its possible names in turn, and returns one result per file, in order.
 pub async fn find(remote: &Remote, prefix: &[u8], files: &[WrittenFile]) -> Result<Vec<Comparison>, Error> {
+    let all = (0..files.len()).collect();
+    let mut results =
+        find_under(remote, files, all, |file, number| name_of_file(prefix, file, number)).await?;
+
+    // A name that the remote rejects has no file.
+    for (file, result) in files.iter().zip(&mut results) {
+        if matches!(result, Comparison::Failed(why) if needs_fallback(prefix, file, why)) {
+            *result = Comparison::Nothing;
+        }
+    }
+
+    let is_missing = |at: &usize| matches!(results[*at], Comparison::Nothing | Comparison::Other);
+    let missing = (0..files.len()).filter(is_missing).collect();
+    let fallbacks =
+        find_under(remote, files, missing, |file, number| fallback_name(prefix, file, number)).await?;
+    for (result, fallback) in results.iter_mut().zip(fallbacks) {
+        if fallback != Comparison::Nothing {
+            *result = fallback;
+        }
+    }
+    Ok(results)
+}
+
+/// Looks for the files at the indexes `undecided` under one series of numbered names. Returns a result for each
+/// of `files`, which is `Nothing` for the others.
+async fn find_under(
+    remote: &Remote,
+    files: &[WrittenFile],
+    mut undecided: Vec<usize>,
+    name_of: impl Fn(&WrittenFile, u32) -> Option<String>,
+) -> Result<Vec<Comparison>, Error> {
     let mut results = vec![Comparison::Nothing; files.len()];
-    let mut undecided: Vec<usize> = (0..files.len()).collect();
     for number in 0..=NAMES_MAX {
-        let (indexes, named): (Vec<_>, Vec<_>) = undecided
-            .iter()
-            .filter_map(|&at| Some((at, (name_of_file(prefix, &files[at], number)?, &files[at]))))
-            .unzip();
+        let (indexes, named): (Vec<_>, Vec<_>) =
+            undecided.iter().filter_map(|&at| Some((at, (name_of(&files[at], number)?, &files[at])))).unzip();
 
         for (at, comparison) in indexes.into_iter().zip(compare(remote, &named).await?) {
             // A file may have skipped its plain name, but it skips a later name only if that is taken.

@@ -21,7 +21,8 @@ use std::{
 
 pub use self::common::disk::LocalDisk;
 pub use self::common::rclone_log::{
-    FileVerdict, RcloneResult, UploadSource, is_refused, is_remote_error, remote_error,
+    FileVerdict, RcloneResult, UploadSource, is_below_file, is_length_rejected, is_refused, is_remote_error,
+    remote_error,
 };
 pub use self::runs::{LOOKUP_NAMES_MAX, ReadOutcome};
 use self::{

@@ -173,6 +173,28 @@ pub fn is_name_forbidden(why: &str) -> bool {
     is_denied(why) || is_vetoed || why.contains("stor: 553 ")
 }
 
+/// Returns whether rclone's message is FTP's reply 501 to a listing. Some servers give it for a missing folder
+/// (RFC 3659, 7.2.1), and rclone 1.60 expects 550.
+pub fn is_unlistable(why: &str) -> bool {
+    (why.starts_with("501 ") || why.contains(": 501 ")) && !why.contains("stor: ")
+}
+
+/// Returns whether rclone's message is one with which a remote rejects a name that is too long. Several of
+/// them have other causes too, so ask only about a long name.
+pub fn is_length_rejected(why: &str) -> bool {
+    let disk_and_s3 = ["too long", "toolong"];
+    let sftp = ["bad message", "ssh_fx_bad_message", "ssh_fx_failure"];
+    let smb = ["name invalid", "name is invalid", "name is not valid"];
+    let ftp = ["stor: 550 ", "stor: 553 "];
+    is_unlistable(why) || mentions(why, &[&disk_and_s3[..], &sftp, &smb, &ftp].concat())
+}
+
+/// Returns whether rclone's message says that a file has the name of one of the folders in a path.
+pub fn is_below_file(why: &str) -> bool {
+    // The case matters: "Not a directory" comes from this program's own staging folder.
+    why.contains("not a directory")
+}
+
 /// Returns whether rclone's message says that the credential lacks a permission.
 pub fn is_denied(why: &str) -> bool {
     mentions(
@@ -241,6 +263,18 @@ mod tests {
         ] {
             assert!(is_failed_login(why) && !is_name_forbidden(why), "{why}");
         }
+    }
+
+    #[test]
+    fn outage_is_no_rejection_of_a_name() {
+        for why in ["lstat /mnt/x: file name too long", "update stor: 553 Could not create file."] {
+            assert!(is_length_rejected(why) && !is_below_file(why), "{why}");
+        }
+        for why in ["write tcp 192.0.2.1:501: broken pipe", "no space left on device", "i/o timeout"] {
+            assert!(!is_length_rejected(why) && !is_below_file(why), "{why}");
+        }
+        assert!(is_below_file("is a file not a directory"));
+        assert!(!is_below_file(&std::io::Error::from(rustix::io::Errno::NOTDIR).to_string()));
     }
 
     #[test]

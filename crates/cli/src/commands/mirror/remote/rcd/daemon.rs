@@ -41,15 +41,16 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Starts a daemon with the program, arguments and environment of `rclone`, and waits until it listens.
-    pub async fn start(rclone: &std::process::Command) -> Result<Daemon, Error> {
+    /// Starts a daemon with the program, arguments and environment of `rclone`, and with `more_options`. Waits
+    /// until it listens.
+    pub async fn start(rclone: &std::process::Command, more_options: &[&str]) -> Result<Daemon, Error> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(daemon_error)?;
         let password = hex::encode(secret);
 
         let mut command = Command::new("/bin/sh");
         command.args(["-c", SUPERVISOR, "sh"]).arg(rclone.get_program()).args(rclone.get_args());
-        command.args(OPTIONS.split_whitespace());
+        command.args(OPTIONS.split_whitespace()).args(more_options);
         command.envs(rclone.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.env("RCLONE_RC_USER", USER).env("RCLONE_RC_PASS", &password);
         // Since 1.63, rclone has temporary names of its own, and fails where it may not rename them. Older versions

@@ -114,8 +114,8 @@ impl PartWriter {
     ) -> Result<Result<Arc<str>, String>, Error> {
         // Create the final folder first. A file whose folder cannot exist is retried forever, and must not be
         // transferred each time.
-        if let Some((folder, _)) = upload.name.rsplit_once('/')
-            && let Err(why) = session.create_folder(folder).await?
+        if upload.name.contains('/')
+            && let Err(why) = session.create_folders_of(&upload.name).await?
         {
             return Ok(Err(why));
         }

@@ -28,7 +28,7 @@ use super::{daemon::Daemon, spares::SpareConnections, turns::Turns};
 use crate::commands::mirror::remote::common::{
     config::FileServer,
     disk::{self, LocalDisk},
-    rclone_log::{is_failed_login, remote_error},
+    rclone_log::{is_failed_login, is_unlistable, remote_error},
 };
 use crate::files::walk::LocalFile;
 use client::Error;
@@ -153,7 +153,32 @@ impl Session {
         let options = json!({"filesOnly": true, "noModTime": true, "noMimeType": true});
         let response =
             self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
-        Ok(response.map(|stat| stat["item"]["Size"].as_i64()))
+        Ok(match response {
+            Err(why) if is_unlistable(&why) && self.lacks_folder_of(name).await? => Ok(None),
+            response => response.map(|stat| stat["item"]["Size"].as_i64()),
+        })
+    }
+
+    /// Returns whether the folder of `name`, which [cannot be listed](is_unlistable), is missing. The reply
+    /// alone does not prove that, so the nearest listing further up decides.
+    async fn lacks_folder_of(&self, name: &str) -> Result<bool, Error> {
+        for folder in folders_of(name).rev() {
+            match self.file_or_folder(folder).await? {
+                Ok(item) => return Ok(item["IsDir"].as_bool() != Some(true)),
+                Err(why) if is_unlistable(&why) => {}
+                Err(_) => return Ok(false),
+            }
+        }
+        // The destination itself is missing, as before a mirror's first file.
+        Ok(true)
+    }
+
+    /// Returns rclone's description of the file or folder with this name, or null. This lists the parent.
+    async fn file_or_folder(&self, name: &str) -> Result<Result<Value, String>, Error> {
+        let options = json!({"noModTime": true, "noMimeType": true});
+        let response =
+            self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
+        Ok(response.map(|mut stat| stat["item"].take()))
     }
 
     /// Downloads a file of the expected `size`, and returns its hash. A missing file reads as empty. Returns
@@ -180,7 +205,10 @@ impl Session {
             }
             Ok(Ok(hasher.finalize()))
         });
-        Ok(download.await?.ok())
+        Ok(match download.await? {
+            Err(why) if is_unlistable(&why) && self.lacks_folder_of(name).await? => Some(blake3::hash(&[])),
+            download => download.ok(),
+        })
     }
 
     pub async fn is_folder(&self, name: &str) -> Result<bool, Error> {
@@ -190,10 +218,7 @@ impl Session {
         }
 
         // FTP reports a folder as a missing file. This request comes second, because it lists the parent.
-        let options = json!({"noModTime": true, "noMimeType": true});
-        let response =
-            self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
-        Ok(response.is_ok_and(|stat| stat["item"]["IsDir"].as_bool() == Some(true)))
+        Ok(self.file_or_folder(name).await?.is_ok_and(|item| item["IsDir"].as_bool() == Some(true)))
     }
 
     /// Returns the files in a folder that, by the server's times, were last modified at least `age` ago.
@@ -216,8 +241,35 @@ impl Session {
         }))
     }
 
-    pub async fn create_folder(&self, name: &str) -> Result<Result<(), String>, Error> {
+    /// Creates the missing folders of the file `name`, including the destination itself.
+    pub async fn create_folders_of(&self, name: &str) -> Result<Result<(), String>, Error> {
+        match self.create_folder(folders_of(name).next_back().unwrap_or_default()).await? {
+            Err(why) if is_unlistable(&why) => {}
+            result => return Ok(result),
+        }
+
+        // rclone must be able to list a new folder's parent, so create one level at a time.
+        let mut result = self.create_folder("").await?;
+        if result.as_ref().is_err_and(|why| is_unlistable(why)) {
+            result = Box::pin(self.create_root_without_mlsd()).await?;
+        }
+        for folder in folders_of(name) {
+            if result.is_ok() {
+                result = self.create_folder(folder).await?;
+            }
+        }
+        Ok(result)
+    }
+
+    async fn create_folder(&self, name: &str) -> Result<Result<(), String>, Error> {
         Ok(self.call("operations/mkdir", json!({"fs": self.root, "remote": name})).await?.map(drop))
+    }
+
+    /// Creates an FTP destination with its parents, which no relative name reaches. A daemon of its own lists
+    /// them by LIST, which has no reply 501. Lookups keep MLSD, because LIST may hide a name that is taken.
+    async fn create_root_without_mlsd(&self) -> Result<Result<(), String>, Error> {
+        let daemon = Daemon::start(self.rclone.as_std(), &["--ftp-disable-mlsd"]).await?;
+        Ok(daemon.call("operations/mkdir", json!({"fs": self.root, "remote": ""})).await?.map(drop))
     }
 
     /// Transfers a file to the name `to`, and replaces any file that has this name.
@@ -225,9 +277,17 @@ impl Session {
         let Upload { source_root, source_path, size, .. } = upload;
         let parameters =
             json!({"srcFs": source_root, "srcRemote": source_path, "dstFs": self.root, "dstRemote": to});
-        let transfer =
-            self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters.clone()).await);
-        Ok(Box::pin(transfer).await?.map(drop))
+        let send = async |daemon: &Daemon| daemon.call("operations/copyfile", parameters.clone()).await;
+        let transfer = async || Ok(Box::pin(self.request(*size, &send)).await?.map(drop));
+
+        // rclone creates missing folders itself, unless it fails to list them first.
+        match transfer().await? {
+            Err(why) if is_unlistable(&why) => match self.create_folders_of(to).await? {
+                Ok(()) => transfer().await,
+                Err(why) => Ok(Err(why)),
+            },
+            result => Ok(result),
+        }
     }
 
     /// Renames a file, and replaces any file that has the name `to`.
@@ -315,7 +375,7 @@ impl Session {
         let was_running = current.daemon.strong_count() > 0;
         self.idle_timer.take();
 
-        let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
+        let daemon = Arc::new(Daemon::start(self.rclone.as_std(), &[]).await?);
         current.daemon = Arc::downgrade(&daemon);
 
         // A planned replacement remembers the login, or a refused connection would count as a failed one.
@@ -331,4 +391,9 @@ impl Session {
         }
         Ok(daemon)
     }
+}
+
+/// Returns the folders in a file's name, from the outermost: `a` and `a/b` for `a/b/c`.
+fn folders_of(name: &str) -> impl DoubleEndedIterator<Item = &str> {
+    name.match_indices('/').map(|(slash, _)| &name[..slash])
 }
