@@ -1,5 +1,7 @@
 //! Exit codes, on which scripts rely.
 
+use rustix::process::Signal;
+
 use client::{Error, Kind, Reason, explain::next_step};
 
 /// The outcome of a command, which determines its exit code.
@@ -27,7 +29,7 @@ pub enum Exit {
     MustNotStop,
     /// `status --check`, `alerts` or `doctor` found something broken.
     Unavailable,
-    /// Ctrl+C, with the code that shells report for it.
+    /// A signal has cut the command short. The code is the one that shells report for Ctrl+C.
     Interrupted,
     /// A code that is used as it is: that of a child process, or one of `lock`'s own.
     Passed(u8),
@@ -48,6 +50,19 @@ impl Exit {
             Exit::Unavailable => 11,
             Exit::Interrupted => 130,
             Exit::Passed(code) => code,
+        }
+    }
+
+    /// Returns which of the `received` signals the process must die of, or `None` if it exits with its code.
+    ///
+    /// After Ctrl+C, bash ends a script only if the running program dies of SIGINT; no exit code does that.
+    pub fn fatal_signal(self, received: &[Signal]) -> Option<Signal> {
+        match self {
+            // A child process that handles Ctrl+C, such as an editor, decides for itself.
+            Exit::Passed(code) if code != Exit::Interrupted.code() => None,
+            _ if received.contains(&Signal::INT) => Some(Signal::INT),
+            Exit::Interrupted => received.first().copied(),
+            _ => None,
         }
     }
 }
@@ -71,4 +86,24 @@ impl From<Kind> for Exit {
 /// rejected the request.
 pub fn rejected(message: impl Into<String>, reason: Reason) -> Error {
     Error::new(Kind::Rejected, message, next_step(Kind::Rejected, reason)).because(reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ctrl_c_is_fatal_unless_a_child_has_handled_it() {
+        for exit in [Exit::Done, Exit::Interrupted, Exit::NotExecuted, Exit::Passed(130)] {
+            assert_eq!(exit.fatal_signal(&[Signal::TERM, Signal::INT]), Some(Signal::INT), "{exit:?}");
+            assert_eq!(exit.fatal_signal(&[]), None, "{exit:?}");
+        }
+        assert_eq!(Exit::Passed(0).fatal_signal(&[Signal::INT]), None);
+    }
+
+    #[test]
+    fn another_signal_is_fatal_only_if_it_cut_the_command_short() {
+        assert_eq!(Exit::Interrupted.fatal_signal(&[Signal::TERM]), Some(Signal::TERM));
+        assert_eq!(Exit::Done.fatal_signal(&[Signal::TERM]), None);
+    }
 }

@@ -1,18 +1,58 @@
-//! Waits for termination signals, and cancels work when one arrives.
+//! Waits for termination signals, cancels work when one arrives, and lets the process die of it afterwards.
 
-use std::{fs, future::pending};
+use std::{
+    fs,
+    future::pending,
+    sync::Mutex,
+    task::{Context, Waker},
+};
 
 use rustix::process::Signal;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{self, SignalKind};
 
 use client::Error;
 
+/// A second listener for each signal that this process catches. Only [`take_received`] reads them, so they
+/// also have a signal that arrived while no command was waiting for it.
+static RECORDERS: Mutex<Vec<(Signal, unix::Signal)>> = Mutex::new(Vec::new());
+
+/// Catches `signal` from now on, and returns its arrivals.
+pub fn listen(signal: Signal) -> Result<unix::Signal, Error> {
+    let new_listener = || unix::signal(SignalKind::from_raw(signal.as_raw())).map_err(cannot_wait);
+    let mut recorders = RECORDERS.lock().expect("no holder panics");
+    if recorders.iter().all(|(recorded, _)| *recorded != signal) {
+        recorders.push((signal, new_listener()?));
+    }
+    new_listener()
+}
+
+/// Returns the signals that this process has caught since the last call.
+pub fn take_received() -> Vec<Signal> {
+    let mut context = Context::from_waker(Waker::noop());
+    let mut recorders = RECORDERS.lock().expect("no holder panics");
+    recorders
+        .iter_mut()
+        .filter_map(|(signal, arrivals)| arrivals.poll_recv(&mut context).is_ready().then_some(*signal))
+        .collect()
+}
+
+/// Ends this process by `signal`, as if it had never been caught. Returns only in the first process of a
+/// container, which the kernel protects from such signals.
+#[allow(unsafe_code)]
+pub fn die_of(signal: Signal) {
+    // SAFETY: neither call takes a pointer, and the default action runs no code of this process.
+    unsafe {
+        libc::signal(signal.as_raw(), libc::SIG_DFL);
+        libc::raise(signal.as_raw());
+    }
+}
+
 /// Waits for SIGINT or SIGTERM.
 pub async fn interrupted() -> Result<(), Error> {
-    let mut terminated = signal(SignalKind::terminate()).map_err(cannot_wait)?;
+    let (mut interrupts, mut terminations) = (listen(Signal::INT)?, listen(Signal::TERM)?);
     tokio::select! {
-        _ = terminated.recv() => {}
-        _ = tokio::signal::ctrl_c() => {}
+        _ = interrupts.recv() => {}
+        _ = terminations.recv() => {}
     }
     Ok(())
 }
@@ -24,7 +64,7 @@ pub async fn interrupted_or_hung_up() -> Result<(), Error> {
         if is_ignored(Signal::HUP) {
             return pending().await;
         }
-        signal(SignalKind::hangup()).map_err(cannot_wait)?.recv().await;
+        listen(Signal::HUP)?.recv().await;
         Ok(())
     };
     unless_interrupted(hung_up).await?.unwrap_or(Ok(()))
@@ -33,8 +73,10 @@ pub async fn interrupted_or_hung_up() -> Result<(), Error> {
 /// Runs `work` to its end, or drops it and returns `None` if SIGINT or SIGTERM arrives first.
 pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
     tokio::select! {
-        output = work => Ok(Some(output)),
+        // Once a signal is known, `work` must not begin another step.
+        biased;
         signal = interrupted() => signal.map(|()| None),
+        output = work => Ok(Some(output)),
     }
 }
 

@@ -76,14 +76,15 @@ use proto::v1::Reason;
 use transfer::bucket_rules;
 
 pub use commands::parsing::{command, completion_script};
-use commands::{Verb, changes_data, doctor::Doctor, ends_itself, lock, parsing, run};
+use commands::{Verb, changes_data, doctor::Doctor, ends_itself, is_completed_by_signal, lock, parsing, run};
 use interrupt::interrupted;
 use local_node::socket;
 use refusal::explain_refusal;
 use settings::Settings;
 use terminal::{console::Console, program::set_cluster_options};
 
-/// Runs the command line `argv` (with the program's name first) and returns the exit code.
+/// Runs the command line `argv` (with the program's name first) and returns the exit code. After a
+/// termination signal, the process may die of that signal instead.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     let argv: Vec<OsString> = argv.into_iter().collect();
 
@@ -131,6 +132,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     let ends_itself = ends_itself(&args.verb);
     let is_read = matches!(args.verb, Verb::Get(_) | Verb::Download(_) | Verb::List(_) | Verb::Backup(_));
     let uses_token = matches!(&args.verb, Verb::Login(login) if login.token.is_some());
+    let is_completed_by_signal = is_completed_by_signal(&args.verb);
     let exit = runtime.block_on(async {
         tokio::select! {
             result = run(args.verb, &settings, &console) => match result {
@@ -146,7 +148,12 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     });
 
     shutdown::shut_down(runtime);
-    console.answer(exit, console.finish()).unwrap_or_else(|error| console.fail(&error)).code()
+    let exit = console.answer(exit, console.finish()).unwrap_or_else(|error| console.fail(&error));
+
+    if !is_completed_by_signal && let Some(signal) = exit.fatal_signal(&interrupt::take_received()) {
+        interrupt::die_of(signal);
+    }
+    exit.code()
 }
 
 /// Adds the advice to use `--stale` to the error of a read that found no leader.

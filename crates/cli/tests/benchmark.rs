@@ -3,10 +3,11 @@
 use std::process::{Child, Command, Stdio};
 
 use proto::v1::{BucketRules, Outcome, Reason, WhenFull};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::common::fake::{Fake, Order, refusal};
-use crate::common::{User, cluster, expect, until};
+use crate::common::{User, cluster, expect, expect_signal, until};
 
 const MIB: u64 = 1 << 20;
 /// A key of the user that looks like one of the benchmark's, and must survive the cleanup.
@@ -81,11 +82,11 @@ fn deletes_its_keys_after_an_error() {
 
 #[test]
 fn deletes_its_keys_when_interrupted() {
-    for signal in ["INT", "TERM", "HUP"] {
+    for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
         let (user, node) = (User::new("benchmark-interrupt"), node(512 * MIB));
         let running = start(&user, &node, "--default-signal=HUP", "1m");
-        expect(user.shell(&node.addr, &format!("kill -{signal} {}", running.id())), 0);
-        let (stdout, stderr) = expect(running.wait_with_output().unwrap(), 130);
+        kill_process(Pid::from_child(&running), signal).unwrap();
+        let (stdout, stderr) = expect_signal(running.wait_with_output().unwrap(), signal);
         assert!(stdout.is_empty() && !stderr.contains("--prefix"), "{stderr}");
         assert_eq!(keys(&node), [OWN_KEY]);
     }

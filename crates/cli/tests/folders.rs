@@ -6,8 +6,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crate::common::fake::{Fake, Order, not_executed, refusal};
-use crate::common::{User, expect, fill_bucket};
+use crate::common::{User, expect, expect_signal, fill_bucket};
 use proto::v1::{Outcome, Reason};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 const LARGE_BYTES: usize = 100_000;
@@ -177,7 +178,7 @@ fn interrupt_prints_a_summary() {
     }
 
     expect(user.shell(&node.addr, &format!("sleep 0.3; kill -INT {}", child.id())), 0);
-    let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
+    let (_, stderr) = expect_signal(child.wait_with_output().unwrap(), Signal::INT);
     assert!(stderr.contains("interrupted: stored ") && stderr.contains("again to resume"), "{stderr}");
 }
 
@@ -198,7 +199,7 @@ fn interrupt_offers_to_undo_a_write_in_flight() {
         node.wait_until_it_hangs();
         expect(user.shell(&node.addr, &format!("kill -INT {}", child.id())), 0);
 
-        let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
+        let (_, stderr) = expect_signal(child.wait_with_output().unwrap(), Signal::INT);
         for part in [outcome, "may have replaced 1 file", "trash restore photos/large --since"] {
             assert!(stderr.contains(part), "{stderr}");
         }

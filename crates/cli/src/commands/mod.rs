@@ -185,6 +185,11 @@ pub fn ends_itself(verb: &Verb) -> bool {
     }
 }
 
+/// Returns whether Ctrl+C completes the command, so that a script should go on with its next line.
+pub fn is_completed_by_signal(verb: &Verb) -> bool {
+    matches!(verb, Verb::Powertest(powertest::Powertest::Run(_)))
+}
+
 /// Returns whether the command changes the keys, the settings or the members of the cluster that it finds.
 pub fn changes_data(verb: &Verb) -> bool {
     match verb {

@@ -12,10 +12,12 @@ mod fake_trash;
 pub mod timing;
 
 use std::io::Write;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -88,6 +90,13 @@ impl User {
 pub fn expect(output: Output, code: i32) -> (Vec<u8>, String) {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(code), "stderr: {stderr}");
+    (output.stdout, without_addr(&stderr))
+}
+
+/// Like `expect`, for a process that must have died of `signal`.
+pub fn expect_signal(output: Output, signal: Signal) -> (Vec<u8>, String) {
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.signal(), Some(signal.as_raw()), "stderr: {stderr}");
     (output.stdout, without_addr(&stderr))
 }
 

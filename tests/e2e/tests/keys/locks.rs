@@ -4,6 +4,7 @@
 //! decrease unless two commands run at the same time.
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -249,6 +250,37 @@ async fn children_exit_before_next_holder() {
     assert!(!next_holder_meets(&cluster, &pid));
     holder.signal(Signal::TERM);
     end_of(holder).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn ctrl_c_is_fatal_after_the_lock_is_released() {
+    let cluster = alone("locks-interrupt").await;
+    // A test that was started in the background would hand down an ignored SIGINT.
+    let client = binary("client");
+    let address = cluster.addresses();
+    let start = |verb, job| {
+        let lock =
+            ["--default-signal=INT", client.to_str().unwrap(), "--addr", &address, verb, "job", "--ttl"];
+        Program::at("/usr/bin/env", cluster.path())
+            .start(&[&lock[..], &["10m", "--", "sh", "-c", job]].concat())
+    };
+    let interrupt = async |running: Running, text: &str| {
+        eventually(30, text, async || running.printed().concat(), |printed| printed.contains(text)).await;
+        running.signal(Signal::INT);
+        end_of(running).await.status
+    };
+
+    for verb in ["lock", "elect"] {
+        let holder = start(verb, "echo begun; exec sleep 100");
+        eventually(30, "it runs", async || holder.printed().concat(), |text| text.contains("begun")).await;
+        let statuses =
+            [interrupt(start(verb, "true"), "waiting for it").await, interrupt(holder, "begun").await];
+        assert_eq!(statuses.map(|status| status.signal()), [Some(Signal::INT.as_raw()); 2], "{verb}");
+    }
+
+    let handler = start("lock", "trap 'exit 3' INT; echo begun; while sleep 0.05; do :; done");
+    assert_eq!(interrupt(handler, "begun").await.code(), Some(3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

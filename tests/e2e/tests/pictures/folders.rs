@@ -2,6 +2,7 @@
 //! and repeating it resumes the transfer.
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 use std::time::Duration;
 
 use e2e::{Cluster, Discovery, eventually, files_below};
@@ -13,7 +14,6 @@ use crate::http::files::{assert_same, write};
 const PICTURES: u64 = 1_200;
 /// The number of files after which a transfer is interrupted.
 const SOME: usize = 200;
-const EXIT_INTERRUPTED: i32 = 130;
 const ABSENCE: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -60,7 +60,7 @@ async fn interrupted_transfers_resume() {
     .await;
     first.signal(Signal::INT);
     let output = first.end();
-    assert_eq!(output.status.code(), Some(EXIT_INTERRUPTED), "{output:?}");
+    assert_eq!(output.status.signal(), Some(Signal::INT.as_raw()), "{output:?}");
 
     let output = user.run_ok(&download).err;
     println!("{output}");

@@ -64,7 +64,7 @@ async fn watched_folder_survives_outage() {
     eventually(LATER_S, "everything is stored", async || user.count("cams/motion/"), |count| *count >= all)
         .await;
 
-    watch.signal(Signal::INT);
+    watch.signal(Signal::TERM);
     let output = watch.end().assert_success();
     println!("{}{}", output.out, output.err);
     user.run_ok(&["download", "cams/motion/", "back"]);

@@ -26,7 +26,7 @@ delay of 1s to 60s. `elect` runs until it is asked to stop.
 
 RUSTY_KV_FENCE in the environment of the command is a number that grows with each election.
 
-Exit codes, once asked to stop: that of the command, or 0 if it was not running or that signal ended it, or
+Exit codes, once asked to stop by SIGTERM: that of the command, or 0 if it was not running or that signal ended it, or
  124  the election was lost meanwhile, and the command was terminated
 At any time:
  125  the program does not exist, or the cluster refuses this user";

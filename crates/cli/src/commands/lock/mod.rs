@@ -90,7 +90,10 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
     let deadline = settings.timeout.map(|time| Instant::now() + time);
     let result = tokio::select! {
         result = wait_for_lock(settings, &args, deadline, console) => result,
-        _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
+        signal = signals.interrupted() => {
+            console.fail(&Error::new(Kind::NotExecuted, "interrupted before the command ran", ""));
+            return Ok(if signal == Signal::INT { Exit::Interrupted } else { NEVER_RAN });
+        }
     };
     let Some(lock) = or_report(result, settings, console).await else { return Ok(NEVER_RAN) };
 

@@ -5,7 +5,7 @@ use std::{future::poll_fn, task::Poll};
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-use crate::interrupt::{cannot_wait, is_ignored};
+use crate::interrupt::{cannot_wait, is_ignored, listen};
 use client::Error;
 
 /// The signals that this program catches, so that it can forward them to the command.
@@ -37,7 +37,7 @@ impl Signals {
         // A signal that `nohup` or a shell has set to be ignored gets no handler, so the command ignores it
         // too.
         for each in PASSED_ON.into_iter().filter(|each| !is_ignored(*each)) {
-            streams.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(cannot_wait)?));
+            streams.push((each, listen(each)?));
         }
         Ok(Signals { child, streams })
     }
