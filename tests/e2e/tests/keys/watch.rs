@@ -1,6 +1,7 @@
 //! Watches: every change in order, once, whichever nodes die meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::process::ExitStatusExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -242,6 +243,37 @@ async fn prints(program: &Running, what: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
+async fn stopped_watch_ends_its_command_and_starts_no_other() {
+    let cluster = Cluster::new("watch-stop", 1, Discovery::Alone).formed().await;
+    ready_client(&cluster).await;
+    for key in ["jobs/1", "jobs/2"] {
+        cluster.cli(&["set", key, "new"], 0);
+    }
+    let user = Program::cli(&cluster, cluster.path());
+
+    // The second command outlasts the time that it gets after SIGTERM.
+    for (name, trap) in [("obeys", ""), ("ignores", "trap '' TERM;")] {
+        let line = format!("{trap} sleep 100 & echo $! >> {name}; wait");
+        let watcher = user.start(&["watch", "jobs/", "--from", "0", "--exec", &line]);
+        prints(&watcher, "current\n").await;
+        let pids = async || std::fs::read_to_string(cluster.path().join(name)).unwrap_or_default();
+        let pid = eventually(LIMIT_S, "the command runs", pids, |pid| pid.ends_with('\n')).await;
+
+        watcher.signal(Signal::TERM);
+        let output = watcher.end().assert_success();
+        assert!(
+            !std::fs::exists(format!("/proc/{}", pid.trim())).unwrap(),
+            "the command that {name} runs on"
+        );
+        assert_eq!(pids().await, pid);
+        for line in ["put jobs/1: it was terminated", "did not run for 1 change"] {
+            assert!(output.err.contains(line), "{}", output.err);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
 async fn cli_reconnects_and_runs_commands() {
     let mut cluster = Cluster::new("watch-commands", 1, Discovery::Alone).formed().await;
     ready_client(&cluster).await;
@@ -268,7 +300,8 @@ async fn cli_reconnects_and_runs_commands() {
     eventually(LIMIT_S, "the last command runs", commands, |text| text.contains("delete:cams/a:")).await;
 
     watcher.signal(Signal::INT);
-    let output = watcher.end().assert_success();
+    let output = watcher.end();
+    assert_eq!(output.status.signal(), Some(Signal::INT.as_raw()), "{output:?}");
     assert_eq!(output.out, "put cams/a\ncurrent\nput cams/b\nput cams/$(touch owned)\ndelete cams/a\n");
     for line in ["the command for put cams/b: exit status: 1", "the cluster is back"] {
         assert!(output.err.contains(line), "{}", output.err);

@@ -1,4 +1,5 @@
-//! Supervises the command that runs under a lock, or that `capture` runs. There is one at a time.
+//! Supervises the command that runs under a lock, or that `capture` or `watch --exec` runs. There is one at a
+//! time.
 //!
 //! Under a lock, the command stays in the process group of this program, so a terminal treats both as one:
 //! Ctrl+C, Ctrl+Z and reading from the terminal work as usual. To be able to terminate all that the command

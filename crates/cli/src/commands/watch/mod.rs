@@ -1,13 +1,11 @@
 //! `watch`: prints changes as they happen, and runs a command for each.
 
+mod exec;
 mod json;
 
 use std::{
     convert::Infallible,
-    ffi::{OsStr, OsString},
-    io::Write as _,
-    os::unix::ffi::OsStrExt as _,
-    process::{Command, Stdio},
+    ffi::OsString,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
@@ -16,23 +14,16 @@ use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     stdio,
 };
-use tokio::{
-    sync::mpsc,
-    task::{JoinHandle, spawn_blocking},
-    time::sleep,
-};
+use tokio::time::sleep;
 
+use self::exec::{CommandQueue, CommandRunner};
 use crate::{
     args::{Bytes, bytes},
     connect::connect,
     exit::Exit,
     interrupt::unless_interrupted,
     settings::Settings,
-    terminal::{
-        console::Console,
-        escape::escape,
-        text::{counted, precise_size},
-    },
+    terminal::{console::Console, escape::escape, text::precise_size},
 };
 use client::{
     Client, Error, Kind, Reason,
@@ -48,8 +39,6 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How often to check whether stdout still has a reader.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of changes whose command has not run yet. Beyond it, the watch waits.
-const COMMANDS_WAITING_MAX: usize = 65_536;
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv watch [OPTIONS] [PREFIX]")]
@@ -70,36 +59,36 @@ pub struct Watch {
     pub exec: Option<OsString>,
 }
 
-/// Runs the `--exec` command once for each change, in order, on a separate thread.
-struct CommandRunner {
-    changes: mpsc::Sender<KeyChanged>,
-    worker: JoinHandle<()>,
-}
-
 pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let commands = args.exec.clone().map(|line| CommandRunner::start(line, console.is_json()));
-    let work = async {
+    let commands = args.exec.as_deref().map(|line| CommandRunner::new(line, console)).transpose()?;
+    let (mut runner, queue) = commands.unzip();
+
+    let print = async {
+        // The queue is dropped at the end of this block, so that the runner ends after the last change.
+        let queue = queue;
         tokio::select! {
-            result = follow(&args, commands.as_ref(), settings, console) => result,
+            result = follow(&args, queue.as_ref(), settings, console) => result,
             () = reader_gone() => Ok(Exit::Done),
         }
     };
-
-    // Ctrl+C, which yields `None`, is the normal way to end a watch.
-    let result = unless_interrupted(work).await?;
-    if let Some(commands) = commands {
-        match result {
-            Some(_) => commands.finish().await,
-            None => commands.abandon(console),
+    let run_commands = async {
+        if let Some(runner) = &mut runner {
+            runner.run().await;
         }
+    };
+    let result = unless_interrupted(async { tokio::join!(print, run_commands).0 }).await?;
+
+    if let Some(runner) = runner {
+        runner.stop().await;
     }
+    // A signal, which yields `None`, is the normal way to end a watch.
     result.unwrap_or(Ok(Exit::Done))
 }
 
 /// Connects and prints changes, while probing the cluster to report outages.
 async fn follow(
     args: &Watch,
-    commands: Option<&CommandRunner>,
+    commands: Option<&CommandQueue>,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -134,7 +123,7 @@ async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'
 async fn print_changes(
     mut watch: client::watch::Watch,
     has_values: bool,
-    commands: Option<&CommandRunner>,
+    commands: Option<&CommandQueue>,
     outages: &OutageReporter<'_>,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -155,7 +144,7 @@ async fn print_changes(
                 console.data(&lines)?;
                 if let Some(commands) = commands {
                     for change in changes {
-                        let _worker_gone = commands.changes.send(without_value(change)).await;
+                        commands.push(change).await;
                     }
                 }
             }
@@ -265,81 +254,14 @@ async fn reader_gone() {
     }
 }
 
-/// Drops the value from a change. The command does not get it, and it would take memory in the queue.
-fn without_value(mut change: KeyChanged) -> KeyChanged {
-    if let What::Put { value, .. } = &mut change.what {
-        *value = None;
-    }
-    change
-}
-
-impl CommandRunner {
-    /// Starts the worker for the shell command `line`. With `is_json`, stdout is reserved for JSON, so the
-    /// command's output goes to stderr.
-    fn start(line: OsString, is_json: bool) -> CommandRunner {
-        let (changes, mut waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
-        let worker = spawn_blocking(move || {
-            while let Some(change) = waiting.blocking_recv() {
-                if let Err(why) = run(&line, &change, is_json) {
-                    let message = format!("the command for {} {}: {why}", kind(&change), escape(&change.key));
-                    let _stderr_closed = writeln!(std::io::stderr(), "{message}");
-                }
-            }
-        });
-        CommandRunner { changes, worker }
-    }
-
-    /// Waits until the command has run for all queued changes.
-    async fn finish(self) {
-        drop(self.changes);
-        let _join_result = self.worker.await;
-    }
-
-    /// Warns of the changes that are still queued, without waiting for them.
-    fn abandon(self, console: &Console) {
-        let waiting = (self.changes.max_capacity() - self.changes.capacity()) as u64;
-        if waiting > 0 {
-            console.warn(&format!("the command did not run for {}", counted(waiting, "change")));
-        }
-    }
-}
-
-/// Runs the shell command for one change. The key is passed only in the environment, so that the shell does
-/// not interpret any part of it as code.
-fn run(line: &OsStr, change: &KeyChanged, is_json: bool) -> Result<(), String> {
-    let mut command = Command::new("sh");
-    command.arg("-c").arg(line).stdin(Stdio::null());
-    command.env("RUSTY_KV_TYPE", kind(change)).env("RUSTY_KV_REVISION", change.revision.to_string());
-    command.env("RUSTY_KV_KEY", OsStr::from_bytes(&change.key));
-    if is_json {
-        command.stdout(std::io::stderr());
-    }
-
-    let status = command.status().map_err(|error| error.to_string())?;
-    if status.success() { Ok(()) } else { Err(status.to_string()) }
-}
-
 #[cfg(test)]
 mod tests {
     use client::watch::Cause;
 
     use super::*;
 
-    fn deleted(key: &[u8]) -> KeyChanged {
+    pub fn deleted(key: &[u8]) -> KeyChanged {
         KeyChanged { key: key.to_vec().into(), revision: 7, what: What::Deleted(Cause::Request) }
-    }
-
-    #[test]
-    fn a_command_gets_the_change_in_its_environment_and_nothing_is_expanded() {
-        let line = OsString::from(
-            "test \"$RUSTY_KV_TYPE $RUSTY_KV_KEY $RUSTY_KV_REVISION\" = 'delete $(exit 3) \"; `x` 7'",
-        );
-        assert_eq!(run(&line, &deleted(b"$(exit 3) \"; `x`"), false), Ok(()));
-        assert!(run(&line, &deleted(b"other"), false).unwrap_err().contains("exit status: 1"));
-        assert!(
-            run(&line, &deleted(b"a\0b"), false).unwrap_err().contains("nul"),
-            "no environment can hold it"
-        );
     }
 
     #[test]
