@@ -5,6 +5,10 @@
 //! the finer rule of `transfer::eviction`.
 //!
 //! A file's *stated time* is the modification time among its headers. A time that is in doubt refuses nothing.
+//!
+//! A camera whose clock is behind states old times for new pictures, and must not be stopped. So a file also has to
+//! be old by its sender's own clock. An access key that cannot list is never refused: it does not know what the
+//! bucket lacks.
 
 use node::{
     clock::now,
@@ -24,20 +28,34 @@ struct NewFile {
     /// `None` if the client has not announced the size.
     size: Option<u64>,
     stated_ms: i64,
+    /// How far the sender's clock is behind this board's; 0 if that is unknown.
+    sender_lag_ms: u64,
 }
 
 impl Handle {
     /// Returns whether a file with this metadata is older than the oldest file of its bucket, and could be stored
     /// only by evicting. Such an upload is to be refused before its body. `size` is `None` if it is unknown.
-    pub async fn would_evict_newer(&self, key: &Key, size: Option<u64>, metadata: &Metadata) -> Result<bool> {
+    /// `sender_lag_ms` is how far the sender's clock is known to be behind this board's.
+    pub async fn would_evict_newer(
+        &self,
+        key: &Key,
+        size: Option<u64>,
+        metadata: &Metadata,
+        sender_lag_ms: u64,
+    ) -> Result<bool> {
         let are_disks_full = !has_headroom_for(self.node(), size.unwrap_or(0));
-        self.judge_age(key, size, metadata, are_disks_full).await
+        self.judge_age(key, size, metadata, sender_lag_ms, are_disks_full).await
     }
 
     /// Like [`Handle::would_evict_newer`], for a multipart upload whose `size` is known at last. Its parts are on the
     /// disks already, so only the bucket's maximum size can still cost a file.
-    pub async fn would_displace_newer(&self, upload: &Multipart, size: u64) -> Result<bool> {
-        self.judge_age(&upload.key, Some(size), &upload.metadata, false).await
+    pub async fn would_displace_newer(
+        &self,
+        upload: &Multipart,
+        size: u64,
+        sender_lag_ms: u64,
+    ) -> Result<bool> {
+        self.judge_age(&upload.key, Some(size), &upload.metadata, sender_lag_ms, false).await
     }
 
     async fn judge_age(
@@ -45,12 +63,13 @@ impl Handle {
         key: &Key,
         size: Option<u64>,
         metadata: &Metadata,
+        sender_lag_ms: u64,
         are_disks_full: bool,
     ) -> Result<bool> {
         self.principal().check(Access::Add, key.as_bytes())?;
         let Some(stated_ms) = credible_mtime_ms(metadata) else { return Ok(false) };
 
-        let file = NewFile { key: key.clone(), size, stated_ms };
+        let file = NewFile { key: key.clone(), size, stated_ms, sender_lag_ms };
         self.view(move |view| file.would_evict_newer(view, are_disks_full, now())).await
     }
 }
@@ -58,6 +77,9 @@ impl Handle {
 impl NewFile {
     // This reads files that the principal may not see. It reveals only that they are newer.
     fn would_evict_newer(&self, view: View<'_>, are_disks_full: bool, now: WallTime) -> Result<bool> {
+        if !view.principal.may(Access::Read, self.key.as_bytes()) {
+            return Ok(false);
+        }
         let Some(bucket) = state::bucket(view.state, &bucket_of(self.key.as_bytes()))? else {
             return Ok(false);
         };
@@ -72,8 +94,15 @@ impl NewFile {
         let Some(oldest) = state::age_entries(view.state, &bucket.name, 0, 1)?.into_iter().next() else {
             return Ok(false);
         };
-        let metadata = state::head(view.state, &oldest.key)?.and_then(|head| head.metadata);
-        Ok(metadata.and_then(|oldest| earliest_ms(&oldest, now)).is_some_and(|ms| self.stated_ms < ms))
+        let Some(oldest) = state::head(view.state, &oldest.key)?.and_then(|head| head.metadata) else {
+            return Ok(false);
+        };
+
+        // The oldest file's stated time may come from the sender's clock too, so only its arrival is compared with
+        // the corrected time.
+        let corrected_ms = self.stated_ms.saturating_add_unsigned(self.sender_lag_ms);
+        let precedes_arrival = corrected_ms < oldest.written.ms.cast_signed();
+        Ok(precedes_arrival && earliest_ms(&oldest, now).is_some_and(|ms| self.stated_ms < ms))
     }
 
     /// Whether this file takes the bucket to its maximum size. A file of unknown size counts as an average one.
@@ -132,8 +161,8 @@ mod tests {
         with_mtime(Metadata::written(written), stated_ms.map(|ms| ms * 1_000_000))
     }
 
-    /// A bucket with room for two and a half files, seen by a camera that may read none of these.
-    fn bucket(when_full: WhenFull, files: &[Metadata]) -> Fixture {
+    /// A bucket with room for two and a half files, seen by an access key with this role.
+    fn bucket(role: AccessRole, when_full: WhenFull, files: &[Metadata]) -> Fixture {
         let rules = BucketRules { max_bytes: Some(FILE_BYTES * 5 / 2), when_full, keep_s: None };
         let set_rules = Operation::Bucket(BucketChange::SetRules { name: "cams".into(), rules, now: NOW });
         let index = Operation::Bucket(BucketChange::ListOlder { name: "cams".into() });
@@ -144,19 +173,20 @@ mod tests {
             metadata: metadata.clone(),
             in_bucket: true,
         });
-        Fixture::applying([set_rules, index].into_iter().chain(stores))
-            .with_access_key(AccessRole::Add, "cams/garden/")
+        Fixture::applying([set_rules, index].into_iter().chain(stores)).with_access_key(role, "cams/")
     }
 
     fn file(key: &str, size: Option<u64>, age_days: i64) -> NewFile {
-        NewFile { key: Key::new(key.as_bytes().to_vec()).unwrap(), size, stated_ms: days_ago(age_days) }
+        let key = Key::new(key.as_bytes().to_vec()).unwrap();
+        NewFile { key, size, stated_ms: days_ago(age_days), sender_lag_ms: 0 }
     }
 
     #[test]
     fn an_old_file_is_refused_only_if_it_would_evict() {
         let stored = [10, 1].map(|days| metadata(days_ago(days), true, None));
         let refuses = |when_full, count: usize, file: NewFile, are_disks_full| {
-            file.would_evict_newer(bucket(when_full, &stored[..count]).view(), are_disks_full, NOW).unwrap()
+            let bucket = bucket(AccessRole::Write, when_full, &stored[..count]);
+            file.would_evict_newer(bucket.view(), are_disks_full, NOW).unwrap()
         };
         let old = |size| file("cams/garden/a", size, 11);
         let evicts = WhenFull::DeleteOldest;
@@ -171,6 +201,24 @@ mod tests {
         assert!(!refuses(evicts, 2, file("cams/door/1", Some(FILE_BYTES), 11), false), "it replaces a file");
         assert!(!refuses(evicts, 0, old(Some(FILE_BYTES)), true), "the bucket is empty");
         assert!(!refuses(WhenFull::Refuse, 2, old(Some(FILE_BYTES)), true));
+    }
+
+    #[test]
+    fn a_camera_whose_clock_is_behind_is_not_stopped() {
+        let refuses = |role, oldest_stated_days, stated_days, lag_days: u64| {
+            let oldest = metadata(days_ago(10), true, Some(days_ago(oldest_stated_days)));
+            let bucket = bucket(role, WhenFull::DeleteOldest, &[oldest]);
+            let sender_lag_ms = lag_days * DAY_MS.cast_unsigned();
+            let file = NewFile { sender_lag_ms, ..file("cams/garden/a", Some(FILE_BYTES), stated_days) };
+            file.would_evict_newer(bucket.view(), true, NOW).unwrap()
+        };
+
+        assert!(refuses(AccessRole::Write, 10, 100, 0));
+        assert!(!refuses(AccessRole::Add, 10, 100, 0), "it cannot know what the bucket lacks");
+        assert!(!refuses(AccessRole::Write, 10, 100, 100), "the picture was taken just now");
+        assert!(!refuses(AccessRole::Write, 10, 109, 100), "it was taken after the oldest one");
+        assert!(refuses(AccessRole::Write, 10, 111, 100), "it is old by the camera's clock too");
+        assert!(refuses(AccessRole::Write, 110, 111, 100), "the oldest file is the camera's own");
     }
 
     #[test]

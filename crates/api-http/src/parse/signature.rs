@@ -8,6 +8,7 @@ use http::{
     HeaderMap, Uri,
     header::{AUTHORIZATION, HeaderName, HeaderValue},
 };
+use time::{PrimitiveDateTime, macros::format_description};
 
 use crate::parse::percent::decoded;
 
@@ -123,6 +124,15 @@ pub fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
     uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
+/// Returns how far the sender's clock is behind `now_ms`, going by the date of its signature. Returns 0 if it is
+/// not behind, or if the headers have no such date.
+pub fn sender_lag_ms(headers: &HeaderMap, now_ms: u64) -> u64 {
+    let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+    let text = headers.get("x-amz-date").and_then(|date| date.to_str().ok());
+    let Some(Ok(signed_at)) = text.map(|text| PrimitiveDateTime::parse(text, format)) else { return 0 };
+    now_ms.saturating_add_signed(-signed_at.assume_utc().unix_timestamp().max(0) * 1_000)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -202,5 +212,18 @@ mod tests {
         assert!(!is_covered("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[forever]));
         assert!(!is_covered("/cams?AWSAccessKeyId=id&Signature=s&X-Amz-SignedHeaders=host", &[]));
         assert!(is_covered("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[]));
+    }
+
+    #[test]
+    fn the_date_of_a_signature_shows_a_clock_that_is_behind() {
+        let noon_ms = 1_797_768_000_000;
+        for (date, lag_ms) in [("20261219T120000Z", 86_400_000), ("20261220T120001Z", 0), ("yesterday", 0)] {
+            let headers = HeaderMap::from_iter([(
+                HeaderName::from_static("x-amz-date"),
+                HeaderValue::from_static(date),
+            )]);
+            assert_eq!(sender_lag_ms(&headers, noon_ms), lag_ms, "{date}");
+        }
+        assert_eq!(sender_lag_ms(&HeaderMap::new(), noon_ms), 0);
     }
 }

@@ -27,7 +27,7 @@ use super::{
     keys::object_key,
     objects::TRIES_MAX,
 };
-use crate::errors::to_s3;
+use crate::{errors::to_s3, parse::signature::sender_lag_ms};
 
 /// S3's minimum size for all parts but the last.
 const PART_MIN_BYTES: u64 = 5 << 20;
@@ -53,6 +53,7 @@ pub async fn complete(
         id: input.upload_id.clone(),
         listed_parts: input.multipart_upload.clone().and_then(|upload| upload.parts).unwrap_or_default(),
         expected_size: input.mpu_object_size,
+        sender_lag_ms: sender_lag_ms(&request.headers, store::now().ms),
         checksum_headers: if has_full_checksum { request.headers.clone() } else { HeaderMap::new() },
     };
 
@@ -82,6 +83,8 @@ struct Completion {
     /// The parts that the client lists.
     listed_parts: Vec<CompletedPart>,
     expected_size: Option<i64>,
+    /// How far the client's clock is behind this board's.
+    sender_lag_ms: u64,
     /// The request's headers if its checksum is of the whole object, or else empty. By default it is a
     /// checksum of the parts' checksums, and each part was verified when it arrived.
     checksum_headers: HeaderMap,
@@ -106,7 +109,7 @@ impl Completion {
                 return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
             }
 
-            if self.store.would_displace_newer(&upload, size).await.map_err(to_s3)? {
+            if self.store.would_displace_newer(&upload, size, self.sender_lag_ms).await.map_err(to_s3)? {
                 return Err(older_than_bucket());
             }
 

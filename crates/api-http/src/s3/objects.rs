@@ -26,7 +26,10 @@ use super::{
     payload::Payload,
     xml_escape::readable,
 };
-use crate::{errors::to_s3, parse::percent::encoded};
+use crate::{
+    errors::to_s3,
+    parse::{percent::encoded, signature::sender_lag_ms},
+};
 
 /// The most attempts at a write whose object keeps changing concurrently.
 pub const TRIES_MAX: usize = 5;
@@ -87,7 +90,11 @@ pub async fn write(
     } else {
         precondition.condition_for(store, bucket, &key, headers, size).await?
     };
-    if store.would_evict_newer(&key, size, &metadata).await.map_err(to_s3)? {
+    if store
+        .would_evict_newer(&key, size, &metadata, sender_lag_ms(headers, now().ms))
+        .await
+        .map_err(to_s3)?
+    {
         return Err(older_than_bucket());
     }
 

@@ -26,7 +26,7 @@ use super::{
     payload::Payload,
     xml_escape::KeyEncoding,
 };
-use crate::errors::to_s3;
+use crate::{errors::to_s3, parse::signature::sender_lag_ms};
 
 pub async fn begin(
     store: &Handle,
@@ -49,7 +49,8 @@ pub async fn begin(
     precondition.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
     let metadata = Metadata { headers, ..Metadata::written(now()) };
-    if store.would_evict_newer(&key, None, &metadata).await.map_err(to_s3)? {
+    let lag_ms = sender_lag_ms(&request.headers, now().ms);
+    if store.would_evict_newer(&key, None, &metadata, lag_ms).await.map_err(to_s3)? {
         return Err(older_than_bucket());
     }
 

@@ -51,3 +51,36 @@ async fn old_files_do_not_evict_newer_ones() {
     send(put("clock-never-set", DAY_S)).await.expect("200");
     send(put("new", now_s)).await.expect("200");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_camera_whose_clock_is_behind_is_not_stopped() {
+    let cluster = Cluster::new("http-stale-clock", 1, Discovery::Alone).serving_http().formed().await;
+    let writer = cluster.access_key("rclone", &[]).await;
+    let camera = cluster.access_key("camera", &["--role", "add"]).await;
+    cluster.cli(&["bucket", "create", "cams", "--max", "150kB", "--when-full", "delete-oldest", "--yes"], 0);
+    let endpoint = &cluster.endpoints(&writer)[0];
+
+    // A board with a synchronized clock refuses signatures that are much older.
+    let camera_time = || SystemTime::now() - Duration::from_secs(600);
+    let dated = |method, name: &str, taken_at: SystemTime| {
+        let mtime_s = taken_at.duration_since(UNIX_EPOCH).unwrap().as_secs();
+        endpoint.request(method, &format!("cams/{name}")).header("x-amz-meta-mtime", &mtime_s.to_string())
+    };
+    let put = |name, taken_at| dated("PUT", name, taken_at).body(vec![0; PICTURE_BYTES]);
+    let begin = |name, taken_at| dated("POST", name, taken_at).query("uploads", "");
+    endpoint.send(put("first", SystemTime::now())).await.unwrap().expect("200");
+
+    // Nothing is refused until the leader has indexed the new bucket.
+    let old_file_is_refused = async {
+        while endpoint.send(begin("old", camera_time())).await.unwrap().status != 409 {
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    timeout(Duration::from_secs(20), old_file_is_refused).await.unwrap();
+
+    let now = camera_time();
+    begin("clip", now).signed(&camera).send().await.unwrap().expect("200");
+    begin("clip", now).signed_at(&writer, now).send().await.unwrap().expect("200");
+    put("picture", now).signed_at(&writer, now).send().await.unwrap().expect("200");
+}
