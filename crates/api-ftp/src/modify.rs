@@ -6,9 +6,10 @@
 //! these rules apply:
 //! - A file that is not the session's own stays: renaming copies it, and deleting only makes the session
 //!   forget it. Both succeed, because a camera repeats them until they do.
-//! - DELE also only forgets a picture or a video whose name the session had cleared before it sent the file.
-//! - With every role, DELE only forgets a piece, which may be a complete picture that got an error reply.
-//! - A deleted picture or video is restored from the trash if the session sends another file under its name.
+//! - DELE also only forgets a picture or a video. Some cameras send it to clear a fixed name for the next
+//!   picture, which looks exactly like deleting a test picture.
+//!
+//! With every role, DELE only forgets a piece, which may be a complete picture that got an error reply.
 
 use std::sync::Arc;
 
@@ -36,7 +37,6 @@ pub async fn rename(
         return Ok(None);
     }
 
-    restore_cleared(&session, &store, &to).await;
     let renamed = match sent {
         Some(sent) => rename_sent(store, sent, to).await?,
         None => {
@@ -127,19 +127,10 @@ async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
 /// Handles DELE. Returns false if the file stays, and the session has only forgotten it.
 pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Result<bool, FtpError> {
     let name = target.file().ok_or_else(FtpError::no_such_file)?;
-    // This comes before anything that can fail, because a camera sends its picture whatever the reply is.
-    session.session_files.lock().unwrap().record_cleared_name(&name);
-
     let store = session.admit(&user).await?;
     let result = match sent_file_if_restricted(&session, &store, &name).await? {
-        Some(sent) if sent.is_piece || is_previous_picture(&session, &sent) => Ok(false),
-        Some(sent) => {
-            // Record the file first, because a delete that times out may still be executed.
-            if sent.is_own && is_media(&sent) {
-                session.session_files.lock().unwrap().record_deleted_file(sent.clone());
-            }
-            delete_if_own(store, &sent).await
-        }
+        Some(sent) if sent.is_piece || is_media(&sent) => Ok(false),
+        Some(sent) => delete_if_own(store, &sent).await,
         None => store.delete(name.clone(), Condition::Always).await.map(|_| true),
     };
 
@@ -150,27 +141,9 @@ pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Resul
     result.map_err(no_bucket_as_no_file)
 }
 
-/// Whether a DELE of this file only clears its name for the next picture or video.
-fn is_previous_picture(session: &Session, sent: &SentFile) -> bool {
-    is_media(sent) && session.session_files.lock().unwrap().follows_delete(&sent.name)
-}
-
 /// Returns whether the file is not empty, and has the name of a picture or a video.
 fn is_media(sent: &SentFile) -> bool {
     sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some()
-}
-
-/// Undoes the DELE of a picture once the next file of its name has arrived. Until then, the deleted picture
-/// looked like a camera's test.
-///
-/// Call this before storing the new file, so that it is the newer of the two. A failure is only logged,
-/// because it must not prevent the upload.
-pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
-    let Some(deleted) = session.session_files.lock().unwrap().take_deleted(name) else { return };
-    if let Err(error) = store.restore_own(&deleted.key, deleted.revision).await {
-        let key = String::from_utf8_lossy(deleted.key.as_bytes());
-        log::warn!(key:%, error:%; "a picture that an FTP camera deleted to reuse its name stays in the trash");
-    }
 }
 
 /// Deletes a file if the session has created it, and returns whether it was deleted.

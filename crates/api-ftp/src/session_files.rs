@@ -10,10 +10,6 @@
 //!
 //! A *piece* is a file that is or may be incomplete. With every role it has a free name, also after a rename,
 //! and the session's commands find it under the requested name. It takes that name when it is completed.
-//!
-//! Some cameras send DELE before each picture, to *clear* a fixed name. They do not mean to delete the
-//! previous picture, so the session also remembers which files arrived after a DELE of their name, and which
-//! pictures it has deleted.
 
 use std::time::Duration;
 
@@ -26,7 +22,6 @@ pub const OWNERSHIP_PERIOD: Duration = Duration::from_secs(600);
 // Beyond each of these limits, the oldest entry is forgotten.
 const FILES_MAX: usize = 256;
 const FOLDERS_MAX: usize = 64;
-const CLEARED_NAMES_MAX: usize = 256;
 
 /// A file that the session has uploaded or renamed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,18 +59,12 @@ impl SentFile {
 struct TrackedFile {
     file: SentFile,
     expires_at: Instant,
-    /// Whether the client had cleared the name before it sent this file.
-    follows_delete: bool,
 }
 
 /// A session's records of its files and folders. Each list is bounded, and has its oldest entry first.
 #[derive(Debug, Default)]
 pub struct SessionFiles {
     files: Vec<TrackedFile>,
-    /// The names for which the client has sent DELE, whatever the reply was.
-    cleared_names: Vec<Key>,
-    /// Deleted pictures and videos whose names have not been used again.
-    deleted: Vec<SentFile>,
     /// The key prefixes of the folders that the session has made. Each ends with a slash.
     folders: Vec<Vec<u8>>,
 }
@@ -85,27 +74,7 @@ impl SessionFiles {
     pub fn insert(&mut self, file: SentFile, now: Instant) {
         self.forget(&file.name);
         let expires_at = now + OWNERSHIP_PERIOD;
-        let follows_delete = self.cleared_names.contains(&file.name);
-        push_bounded(&mut self.files, TrackedFile { file, expires_at, follows_delete }, FILES_MAX);
-    }
-
-    pub fn record_cleared_name(&mut self, name: &Key) {
-        self.cleared_names.retain(|known| known != name);
-        push_bounded(&mut self.cleared_names, name.clone(), CLEARED_NAMES_MAX);
-    }
-
-    pub fn record_deleted_file(&mut self, file: SentFile) {
-        push_bounded(&mut self.deleted, file, CLEARED_NAMES_MAX);
-    }
-
-    pub fn take_deleted(&mut self, name: &Key) -> Option<SentFile> {
-        let position = self.deleted.iter().position(|file| file.name == *name)?;
-        Some(self.deleted.remove(position))
-    }
-
-    /// Whether the client had sent DELE for this name before it sent the file that has the name now.
-    pub fn follows_delete(&self, name: &Key) -> bool {
-        self.files.iter().any(|known| known.file.name == *name && known.follows_delete)
+        push_bounded(&mut self.files, TrackedFile { file, expires_at }, FILES_MAX);
     }
 
     pub fn forget(&mut self, name: &Key) {
@@ -194,15 +163,12 @@ mod tests {
         for number in 0..1_000 {
             session_files.insert(file(&format!("cams/{number}"), number), now);
             session_files.make_folder(format!("cams/{number}/").into());
-            session_files.record_deleted_file(file(&format!("cams/{number}"), number));
-            session_files.record_cleared_name(&key(&format!("cams/{number}")));
         }
 
         assert_eq!(
             (session_files.files(now).count(), session_files.folders().count()),
             (FILES_MAX, FOLDERS_MAX)
         );
-        assert_eq!([session_files.cleared_names.len(), session_files.deleted.len()], [CLEARED_NAMES_MAX; 2]);
         assert!(
             session_files.find(&key("cams/999"), now).is_some() && session_files.has_folder(b"cams/999/")
         );

@@ -27,7 +27,7 @@ use crate::{
     error::FtpError,
     incoming::UploadReader,
     jpeg_without_eoi::coverage,
-    modify::{delete_if_own, restore_cleared},
+    modify::delete_if_own,
     paths::{FtpPath, other_name},
     session::{Session, User},
     session_files::{OWNERSHIP_PERIOD, SentFile},
@@ -222,10 +222,9 @@ impl PreparedUpload {
                 self.check_size(uploaded.size())?;
                 (uploaded, coverage != Coverage::Complete)
             }
-            Verdict::Unconfirmed => return Box::pin(self.store_unconfirmed(session, upload)).await,
+            Verdict::Unconfirmed => return Box::pin(self.store_unconfirmed(upload)).await,
         };
 
-        restore_cleared(session, &self.store, &self.key).await;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
         let condition = if is_piece { None } else { self.condition(uploaded.size(), &completeness) };
@@ -260,11 +259,7 @@ impl PreparedUpload {
     ///
     /// The file may be incomplete, so it replaces nothing and leaves the requested name free. The session
     /// does not record it, because a queued RNTO would give it the name of a complete file.
-    async fn store_unconfirmed(
-        &self,
-        session: &Session,
-        upload: store::Upload,
-    ) -> Result<Option<String>, FtpError> {
+    async fn store_unconfirmed(&self, upload: store::Upload) -> Result<Option<String>, FtpError> {
         let refusal = |code, why| {
             FtpError::new(code, format!("the client left without waiting for the reply, and {why}"))
         };
@@ -276,7 +271,6 @@ impl PreparedUpload {
         }
 
         let mut uploaded = upload.finish(None).await?;
-        restore_cleared(session, &self.store, &self.key).await;
         // As in `commit`, the search for an equal file needs a new read barrier.
         self.store.expire_barrier();
         match self.store.add_with_suffix(&self.name(), &mut uploaded, self.metadata()).await {

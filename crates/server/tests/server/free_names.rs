@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 
-use replica::state::{BucketRules, WhenFull};
 use store::{AccessKey, AccessRole, fixture::access_key};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -238,19 +237,15 @@ async fn delete_before_each_picture_loses_none() {
         ftp.command(&format!("RNTO /{NAME}"), "250").await;
     }
 
-    // A test picture is still deleted, and so is any other file, even after an earlier DELE.
-    for name in ["cams/test.jpg", "cams/test.txt", "cams/test.txt"] {
-        ftp.stor(name, "test", "226").await;
-        ftp.command(&format!("DELE /{name}"), "250").await;
-    }
+    // Any other file is deleted.
+    ftp.stor("cams/test.txt", "test", "226").await;
+    ftp.command("DELE /cams/test.txt", "250").await;
     assert_stored(&cluster, &["first", "second", "third", "fourth"]).await;
 }
 
 #[tokio::test]
 async fn delete_between_pictures_loses_none() {
     let cluster = start().await;
-    retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
-
     let large = "x".repeat(100 << 10);
     let connections = [(NAME, ["first", "second"]), ("cams/tmp", [large.as_str(), "fourth"])];
     for (first_name, pictures) in connections {
@@ -263,48 +258,11 @@ async fn delete_between_pictures_loses_none() {
         }
     }
 
-    for picture in ["one test", "another test"] {
-        let mut ftp = Ftp::log_in(&cluster).await;
-        ftp.stor("cams/test.jpg", picture, "226").await;
-        ftp.command("DELE /cams/test.jpg", "250").await;
-    }
-    assert_stored(&cluster, &["first", "second", &large, "fourth"]).await;
-
-    // Of the entries that this name has in the trash, only the connection's own comes back.
+    // The connection may end between the DELE and the next picture.
     let mut ftp = Ftp::log_in(&cluster).await;
-    ftp.stor("cams/test.jpg", "fifth", "226").await;
-    ftp.command("DELE /cams/test.jpg", "250").await;
-    ftp.stor("cams/test.jpg", "sixth", "226").await;
-    let beside = free_name("sixth").replace("02-30-00", "cams/test");
-    assert_eq!(cluster.read(1, &beside).await.unwrap(), b"sixth");
-    assert_eq!(cluster.read(1, "cams/test.jpg").await.unwrap(), b"fifth");
-}
-
-#[tokio::test]
-async fn delete_between_pictures_loses_none_in_a_full_bucket() {
-    for size in [1_000, 100_000] {
-        let cluster = start().await;
-        let rules = BucketRules {
-            max_bytes: Some(size * 9 / 2),
-            when_full: WhenFull::DeleteOldest,
-            ..Default::default()
-        };
-        retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
-        retry(async || cluster.admin(0).set_rules("cams", rules).await).await.unwrap();
-
-        let picture = |letter: &str| letter.repeat(size as usize);
-        let mut ftp = Ftp::log_in(&cluster).await;
-        for older in ["a", "b", "c"] {
-            ftp.stor(&format!("cams/{older}.jpg"), &picture(older), "226").await;
-        }
-
-        ftp.stor("cams/now.jpg", &picture("1"), "226").await;
-        ftp.command("DELE /cams/now.jpg", "250").await;
-        // Another camera takes the space that became free.
-        ftp.stor("cams/d.jpg", &picture("d"), "226").await;
-        ftp.stor("cams/now.jpg", &picture("2"), "226").await;
-        assert_eq!(cluster.read(1, "cams/now.jpg").await.unwrap(), picture("1").as_bytes());
-    }
+    ftp.stor(NAME, "fifth", "226").await;
+    ftp.command(&format!("DELE /{NAME}"), "250").await;
+    assert_stored(&cluster, &["first", "second", &large, "fourth", "fifth"]).await;
 }
 
 #[tokio::test]
