@@ -4,15 +4,14 @@
 //! - Nothing is written outside of the folder, whatever the paths are: no link below it is followed, and none
 //!   is replaced. A link to the folder itself is followed once, when it is opened.
 //! - A file appears under its name only after its bytes were verified, and a close has reported no failed
-//!   write. An existing one keeps its mode, if the file system has modes.
+//!   write. It replaces an existing one, and gets its owner, mode and ACL as far as permitted.
 //! - Files are durable after [`Folder::sync`], and not before: syncing each of thousands takes very long on a
 //!   slow card. After a power cut in between, a file may be empty or missing, and its hash shows that.
 
 use std::ffi::OsStr;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read as _};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,10 +30,9 @@ use crate::random::random;
 use crate::transfer::file_name::explain;
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
 use crate::transfer::partial_writer::PartialWriter;
+use crate::transfer::permissions::{PERMISSIONS, inherit};
 use crate::transfer::sink::Sink;
 
-/// The bits for reading, writing and executing.
-const PERMISSIONS: u32 = 0o777;
 const DIRECTORY_FLAGS: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 /// An open folder that downloads are written into. The paths of its files are relative to the folder, and
@@ -203,59 +201,42 @@ impl FolderFile {
         self.writer.write(bytes).await.inspect_err(|error| self.folder.record_if_full(error))
     }
 
-    /// Gives the file its final name, without syncing it. Only a regular file is replaced, and its mode is
-    /// kept. Without `mtime`, the file gets the time at which its value was written, if that is plausible.
+    /// Gives the file its final name, without syncing it. Only a regular file is replaced, and its permissions
+    /// are kept. Without `mtime`, the file gets the time at which its value was written, if that is plausible.
     pub async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         let written_ms = self.written_at.and_then(|written_at| written_at.plausible_ms());
         let written_at = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
 
         let directory = self.directory.clone();
         let name = self.name.clone();
-        let finish = move |partial| move_into_place(partial, &directory, &name, mtime.or(written_at));
+        let finish = move |partial| {
+            // `name` leads through this descriptor, which must stay open even if the download is dropped.
+            let _directory = directory;
+            move_into_place(partial, &name, mtime.or(written_at))
+        };
         self.writer.close_then(finish).await.inspect_err(|error| self.folder.record_if_full(error))
     }
 }
 
-/// Renames a complete file to `name`, which lies in `directory`.
-fn move_into_place(
-    mut partial: PartialFile,
-    directory: &OwnedFd,
-    name: &Path,
-    mtime: Option<SystemTime>,
-) -> io::Result<()> {
-    match statat(directory, name_of(name)?, AtFlags::SYMLINK_NOFOLLOW) {
-        Ok(old) => match FileType::from_raw_mode(old.st_mode) {
-            FileType::RegularFile => set_mode_if_supported(&partial.file, old.st_mode & PERMISSIONS)?,
-            FileType::Directory => return Err(ErrorKind::IsADirectory.into()),
-            _ => {
-                return Err(io::Error::new(
-                    ErrorKind::AlreadyExists,
-                    "there is a link or a device with this name",
-                ));
-            }
-        },
-        Err(Errno::NOENT) => {}
-        Err(error) => return Err(error.into()),
+/// Renames a complete file to `name`.
+fn move_into_place(mut partial: PartialFile, name: &Path, mtime: Option<SystemTime>) -> io::Result<()> {
+    try_set_mtime(&partial.file, mtime);
+
+    match name.symlink_metadata() {
+        Ok(old) if old.is_file() => inherit(&partial.file, name, &old)?,
+        Ok(old) if old.is_dir() => return Err(ErrorKind::IsADirectory.into()),
+        Ok(_) => {
+            return Err(io::Error::new(
+                ErrorKind::AlreadyExists,
+                "there is a link or a device with this name",
+            ));
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => return Err(error),
     }
 
-    try_set_mtime(&partial.file, mtime);
     partial.rename(name)?;
     partial.close()
-}
-
-/// Sets a file's mode, unless the file system refuses that, as a share without modes does. A refusal exposes
-/// nothing, because the replacement of a file is created private.
-fn set_mode_if_supported(file: &File, mode: u32) -> io::Result<()> {
-    let Err(error) = file.set_permissions(Permissions::from_mode(mode)) else { return Ok(()) };
-    let is_refused = matches!(
-        Errno::from_io_error(&error),
-        Some(Errno::NOTSUP | Errno::NOSYS | Errno::PERM | Errno::ACCESS)
-    );
-    if is_refused || file.metadata()?.permissions().mode() & PERMISSIONS == mode {
-        Ok(())
-    } else {
-        Err(error)
-    }
 }
 
 /// Returns the BLAKE3 hash of a file, from its current position to its end.
@@ -292,6 +273,9 @@ fn ignores_case(directory: &OwnedFd) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
     use crate::transfer::sink::tests::names;
 

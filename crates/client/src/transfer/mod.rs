@@ -16,6 +16,7 @@ pub mod local_io;
 pub mod outgoing;
 pub mod partial_file;
 mod partial_writer;
+mod permissions;
 pub mod sink;
 pub mod source;
 pub mod stdio;

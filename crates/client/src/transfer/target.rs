@@ -16,16 +16,12 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
+use crate::transfer::permissions::{ATTRIBUTES_BYTES, PERMISSIONS};
 
 /// The most symbolic links that are followed in a row, as in Linux.
 const LINKS_MAX: usize = 40;
-/// The buffer size for the names of a file's extended attributes, or for one value. Linux allows no more.
-const ATTRIBUTES_BYTES: usize = 64 * 1024;
 /// The unit in which the system counts a file's space.
 const BLOCK_BYTES: u64 = 512;
-/// The bits for reading, writing and executing. The set-user-ID bit is not copied, because a user who may
-/// change a program must not be able to give it the rights of its owner.
-const PERMISSIONS: u32 = 0o777;
 
 /// The destination of a download, which need not exist yet.
 pub struct TargetFile {
