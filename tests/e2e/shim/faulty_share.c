@@ -4,8 +4,10 @@
  *   slow-close  Closing a written file aborts the process if that would hold up the async runtime.
  *   one-close   The first close of a written file finishes it, and later writes fail, as on a mount of rclone.
  *   no-modes    chmod is refused.
- *   bad-sector  Reads end in the middle of each file, without an error. */
+ *   bad-sector  Reads end in the middle of each file, without an error.
+ *   equal-names A listing drops the "~" at the end of a name, so that it can show one name twice. */
 #define _GNU_SOURCE
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -88,4 +90,15 @@ ssize_t read(int fd, void *buffer, size_t bytes) {
         }
     }
     return REAL(read)(fd, buffer, bytes);
+}
+
+struct dirent64 *readdir64(DIR *dir) {
+    struct dirent64 *entry = REAL(readdir64)(dir);
+    if (entry != NULL && has_fault(dirfd(dir), "equal-names")) {
+        char *last = entry->d_name + strlen(entry->d_name) - 1;
+        if (*last == '~') {
+            *last = '\0';
+        }
+    }
+    return entry;
 }

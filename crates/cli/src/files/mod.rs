@@ -3,6 +3,7 @@
 //! A file's *name* is its key without the command's prefix, and may contain slashes.
 //!
 //! - `walk`: lists local files; `remote_lookup`: finds their keys in the cluster;
+//! - `equal_names`: finds names that a folder lists for several entries;
 //! - `roots`: checks that the source folders are still in place;
 //! - `folder_cluster`: keeps a synced folder with its cluster;
 //! - `names`: maps keys to paths, and paths to keys;
@@ -14,6 +15,7 @@
 //! - `report`: the final summary; `in_flight`: the writes whose outcome it does not know yet.
 
 mod by_age;
+mod equal_names;
 pub mod fetch;
 pub mod folder_cluster;
 mod in_flight;

@@ -310,6 +310,12 @@ impl FileSender<'_> {
             WalkEntry::File(file) => return Ok(Some(file)),
             WalkEntry::Vanished { name, path } => self.record_vanished(&name, None, path, report)?,
             WalkEntry::Skipped(path) => report.skip(path),
+            WalkEntry::Ambiguous(path) => {
+                if let Some(unstored) = self.unstored {
+                    unstored.add_ambiguous(&path);
+                }
+                self.report_failure(&super::equal_names::error(&path), report);
+            }
             WalkEntry::Failed(path, error) => {
                 if let Some(unstored) = self.unstored {
                     unstored.add_unreadable(&path);

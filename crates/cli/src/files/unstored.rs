@@ -2,7 +2,7 @@
 //!
 //! Such a file may be a key's *successor*: the key's file under a new name. The key is then the cluster's
 //! only copy, so `--delete` keeps every key that has the size or the file name of an unstored file. If a
-//! folder other than `lost+found` cannot be read, it keeps all keys.
+//! folder other than `lost+found` cannot be read, or a name stands for several entries, it keeps all keys.
 
 use std::collections::BTreeSet;
 use std::fs::{read_dir, symlink_metadata};
@@ -24,8 +24,8 @@ struct Index {
     by_size: Entries,
     by_name: Entries,
     unreadable: Entries,
-    /// The first path that did not fit.
-    overflow: Option<PathBuf>,
+    /// The first path that was ambiguous or did not fit. It keeps all keys until the command ends.
+    untracked: Option<PathBuf>,
 }
 
 /// Paths, each with the number in its [`MatchRule`]. The two entries of a file share their path.
@@ -68,6 +68,11 @@ impl UnstoredFiles {
         }
     }
 
+    /// Records a path that stands for several entries, of which some cannot even be looked up.
+    pub fn add_ambiguous(&self, path: &Path) {
+        self.0.lock().unwrap().untracked.get_or_insert_with(|| path.into());
+    }
+
     /// Forgets a file that is now stored or gone.
     pub fn remove(&self, file: &LocalFile) {
         for rule in rules_for(&file.name, file.size) {
@@ -86,7 +91,7 @@ impl UnstoredFiles {
                 self.forget(rule, &path);
             }
         }
-        self.0.lock().unwrap().overflow.clone()
+        self.0.lock().unwrap().untracked.clone()
     }
 
     /// Like `successor_of`, but also returns a file that has vanished since it was recorded. A single run
@@ -110,7 +115,7 @@ impl UnstoredFiles {
             let (entries, number) = index.entries(rule);
             entries.insert((number, path));
         } else {
-            index.overflow.get_or_insert_with(|| path.to_path_buf());
+            index.untracked.get_or_insert_with(|| path.to_path_buf());
         }
     }
 

@@ -4,10 +4,11 @@
 //! Promises:
 //! - Only named links are followed. So a walk ends, and stays in the named folders.
 //! - An entry that cannot be read or vanishes meanwhile is reported, and the walk goes on.
+//! - A name that stands for several entries is reported, and not opened.
 //! - Excluded entries are not opened, so an excluded folder need not be readable.
 //! - Memory use grows with the names in the largest folder, not with the number of files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CStr, OsStr, OsString};
 use std::fs::{DirEntry, metadata, read_dir, symlink_metadata};
 use std::io::{self, ErrorKind};
@@ -15,6 +16,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use super::equal_names::{ambiguous_paths, is_suspect};
 use crate::{exclude::Exclude, terminal::quote::quote};
 use client::{Error, Kind};
 
@@ -34,6 +36,8 @@ pub enum WalkEntry {
     /// A link, a device or a pipe.
     Skipped(PathBuf),
     Failed(PathBuf, io::Error),
+    /// A path that [stands for several entries](super::equal_names), so that some of them are out of reach.
+    Ambiguous(PathBuf),
     /// A file or a folder that was listed, and is no longer there.
     Vanished {
         name: Vec<u8>,
@@ -59,6 +63,8 @@ struct Folder {
     /// The prefix of its files' names.
     name: Vec<u8>,
     remaining: Steps,
+    /// The ambiguous paths at or above its entries.
+    ambiguous: BTreeSet<PathBuf>,
 }
 
 type Steps = Box<dyn Iterator<Item = Step> + Send>;
@@ -93,6 +99,7 @@ impl Walk {
 
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
+        let mut repeated = BTreeSet::new();
         for path in named {
             let path_steps = match steps_for_path(path) {
                 Ok(path_steps) => path_steps,
@@ -104,17 +111,19 @@ impl Walk {
             for step in path_steps.into_iter().filter(|step| !exclude.has(&step.name_below(b""))) {
                 match steps.get(&step.name) {
                     Some(other) if other.path != step.path => return Err(same_name_error(other, &step)),
-                    _ => drop(steps.insert(step.name.clone(), step)),
+                    Some(_) => repeated.extend(step.path),
+                    None => drop(steps.insert(step.name.clone(), step)),
                 }
             }
         }
 
         let mut steps: Vec<Step> = steps.into_values().collect();
         steps.sort_by_cached_key(|step| step.name_below(b""));
+        let ambiguous = ambiguous_among(&steps, &repeated);
         let remaining = Box::new(steps.into_iter());
         Ok(Walk {
             failed,
-            folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), remaining }],
+            folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), remaining, ambiguous }],
             top: None,
             is_ordered: true,
             exclude: exclude.clone(),
@@ -133,7 +142,7 @@ impl Walk {
     }
 
     /// Turns sorting off, so that no folder's listing is kept in memory. Files then come in any order, and a
-    /// read error may go unreported.
+    /// read error or an ambiguous name may go unreported.
     pub fn unordered(self) -> Walk {
         Walk { is_ordered: false, ..self }
     }
@@ -141,9 +150,14 @@ impl Walk {
     /// Opens a folder, and makes it the current one.
     fn enter(&mut self, path: &Path, name: Vec<u8>) -> io::Result<()> {
         let steps = read_dir(path)?.map(Step::of);
-        let remaining =
-            if self.is_ordered { in_order(steps)? } else { Box::new(steps.map_while(Result::ok)) };
-        self.folders.push(Folder { path: path.into(), name, remaining });
+        let mut suspects = BTreeSet::new();
+        let remaining = if self.is_ordered {
+            in_order(steps, &mut suspects)?
+        } else {
+            Box::new(steps.map_while(Result::ok))
+        };
+        let ambiguous = ambiguous_paths(path, &suspects)?.into_iter().collect();
+        self.folders.push(Folder { path: path.into(), name, remaining, ambiguous });
         Ok(())
     }
 }
@@ -192,6 +206,10 @@ impl Iterator for Walk {
             }
 
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
+            if !folder.ambiguous.is_empty() && path.ancestors().any(|path| folder.ambiguous.contains(path)) {
+                return Some(WalkEntry::Ambiguous(path));
+            }
+
             let result = match step.entry_kind {
                 EntryKind::Other => return Some(WalkEntry::Skipped(path)),
                 EntryKind::Folder => self.enter(&path, name.clone()).map(|()| None),
@@ -240,6 +258,24 @@ fn steps_for_path(path: &Path) -> io::Result<Vec<Step>> {
     }
 }
 
+/// Returns the ambiguous paths at or above those of the first steps. A shell expands `stick/*` to the same
+/// path twice if the folder has equal names, so the `repeated` paths are suspects.
+fn ambiguous_among(steps: &[Step], repeated: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
+    let mut suspects: BTreeMap<&Path, BTreeSet<OsString>> = BTreeMap::new();
+    for path in steps.iter().flat_map(|step| &step.path) {
+        for part in path.ancestors() {
+            if let (Some(folder), Some(name)) = (part.parent(), part.file_name())
+                && (is_suspect(name) || repeated.contains(path))
+            {
+                suspects.entry(folder).or_default().insert(name.into());
+            }
+        }
+    }
+
+    // If a folder cannot be listed, the named paths in it do not come from its listing.
+    suspects.iter().flat_map(|(folder, names)| ambiguous_paths(folder, names).unwrap_or_default()).collect()
+}
+
 /// Returns the name under which a named path is stored, or `None` if the path stands for a folder's contents.
 pub fn own_name(path: &Path) -> Option<&OsStr> {
     let text = path.as_os_str().as_bytes();
@@ -247,9 +283,12 @@ pub fn own_name(path: &Path) -> Option<&OsStr> {
     if means_contents { None } else { path.file_name() }
 }
 
-/// Sorts the entries of a folder in the order of their keys. There may be a million, so their names share one
-/// buffer.
-fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> {
+/// Sorts the entries of a folder in the order of their keys, and drops repetitions. Adds the names that may be
+/// ambiguous to `suspects`. There may be a million entries, so their names share one buffer.
+fn in_order(
+    steps: impl Iterator<Item = io::Result<Step>>,
+    suspects: &mut BTreeSet<OsString>,
+) -> io::Result<Steps> {
     let mut names = Vec::new();
     let mut entries = Vec::new();
     for step in steps {
@@ -258,17 +297,36 @@ fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> 
         entries.push((start, step.entry_kind));
         names.extend(step.name_below(b""));
         names.push(0);
+        if is_suspect(&step.name) {
+            suspects.insert(step.name);
+        }
     }
 
     // The slices run on into later names. That is harmless: no name contains a zero, so a comparison is
     // decided at the latest where the shorter name ends.
     entries.sort_unstable_by_key(|(start, _)| &names[*start as usize..]);
 
-    Ok(Box::new(entries.into_iter().map(move |(start, entry_kind)| {
-        let name = CStr::from_bytes_until_nul(&names[start as usize..]).expect("a zero follows").to_bytes();
-        let name = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name)).into();
-        Step { name, entry_kind, path: None, is_named: false }
+    entries.dedup_by(|(start, _), (previous, _)| {
+        let name = name_at(&names, *start);
+        let is_repeated = name == name_at(&names, *previous);
+        if is_repeated {
+            suspects.insert(name.into());
+        }
+        is_repeated
+    });
+
+    Ok(Box::new(entries.into_iter().map(move |(start, entry_kind)| Step {
+        name: name_at(&names, start).into(),
+        entry_kind,
+        path: None,
+        is_named: false,
     })))
+}
+
+/// Returns a name from the buffer of `in_order`, without the slash of a folder.
+fn name_at(names: &[u8], start: u32) -> &OsStr {
+    let name = CStr::from_bytes_until_nul(&names[start as usize..]).expect("a zero follows").to_bytes();
+    OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name))
 }
 
 fn same_name_error(one: &Step, other: &Step) -> Error {
@@ -316,6 +374,7 @@ mod tests {
                 String::from_utf8(file.name).unwrap()
             }
             WalkEntry::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
+            WalkEntry::Ambiguous(path) => format!("ambiguous {}", path.file_name().unwrap().display()),
             WalkEntry::Vanished { name, .. } => format!("vanished {}", name.escape_ascii()),
             WalkEntry::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
         })
@@ -351,6 +410,12 @@ mod tests {
         let both = ["cam1/snap.jpg", "cam2/snap.jpg"].map(|path| scratch.0.path().join(path));
         let Err(error) = Walk::through(&both, &Exclude::default()) else { panic!("one was dropped") };
         assert!(error.kind == Kind::Usage && error.message.contains("stored as snap.jpg"), "{error}");
+    }
+
+    #[test]
+    fn question_marks_alone_are_not_ambiguous() {
+        let scratch = Scratch::with(&["why?/a?", "why?/A?"]);
+        assert_eq!(scratch.names(&["why?", "why?"]), ["why?/A?", "why?/a?"]);
     }
 
     #[test]

@@ -190,3 +190,22 @@ async fn a_file_that_ends_before_its_size_is_not_stored() {
     }
     desk.run("kv download all/ copy; diff -r files copy", 0);
 }
+
+#[tokio::test]
+#[ignore = "end-to-end"]
+async fn equal_names_in_one_folder_are_a_failure() {
+    let desk = Desk::new("equal-names").await;
+    desk.run("cp files/small share; mkdir share/rome share/rome~; touch share/{rome/1.jpg,rome~/2.jpg}", 0);
+    for args in [
+        "upload share/ --to all/new/",
+        "upload share/rome share/rome --to all/new/",
+        "upload share/rome/1.jpg share/rome/1.jpg --to all/new/",
+        "sync share all/ --delete --yes",
+    ] {
+        let printed = desk.run(&format!("kv {args}"), 7);
+        assert_eq!(printed.matches("`utf8`").count(), 1, "{printed}");
+    }
+
+    // The other file is stored. No key is deleted, because its file may be one of those that are out of reach.
+    desk.run("kv stat all/new/small all/medium all/large", 0);
+}
