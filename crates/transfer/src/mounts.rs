@@ -99,7 +99,7 @@ impl MountTable {
 
     /// Returns the bare mount point whose disk a resolved path belongs on, if there is one.
     fn bare_point_of(&self, path: &Path, fstab: &[u8]) -> Option<PathBuf> {
-        self.bare_points(fstab).into_iter().find(|point| self.lacks_disk(point, path))
+        self.bare_points(mount_points(fstab)).into_iter().find(|point| self.lacks_disk(point, path))
     }
 
     /// Whether `path` is below `top`, with nothing mounted from there down to it.
@@ -107,9 +107,9 @@ impl MountTable {
         path.starts_with(top) && !self.points().any(|point| point.starts_with(top) && path.starts_with(point))
     }
 
-    /// The mount points of fstab at which nothing is mounted.
-    fn bare_points(&self, fstab: &[u8]) -> BTreeSet<PathBuf> {
-        mount_points(fstab)
+    /// Returns those of the mount points at which nothing is mounted.
+    fn bare_points(&self, points: Vec<PathBuf>) -> BTreeSet<PathBuf> {
+        points
             .into_iter()
             // Without a table nothing is known, and in a chroot `/` is not listed.
             .filter(|point| !self.0.is_empty() && point.parent().is_some())
@@ -128,7 +128,12 @@ impl MountTracker {
     }
 
     fn new(table: MountTable, fstab: &[u8]) -> MountTracker {
-        MountTracker { unreliable: table.bare_points(fstab), last: table }
+        MountTracker { unreliable: table.bare_points(mount_points(fstab)), last: table }
+    }
+
+    /// Treats further mount points like those of /etc/fstab: the bare ones become unreliable.
+    pub fn expect_disks(&mut self, points: Vec<PathBuf>) {
+        self.unreliable.extend(self.last.bare_points(points));
     }
 
     /// Marks every mount point that differs between the last table and `now` as unreliable, for good.
@@ -272,6 +277,14 @@ mod tests {
         assert_eq!(point(&mounts, "/mnt/my disk2/1.jpg").or(point(&mounts, "/mnt/old/1.jpg")), None);
         assert_eq!(point(&MountTracker::new(table(&[ROOT, USB]), fstab), "/mnt/my disk/1.jpg"), None);
         assert_eq!(point(&MountTracker::new(table(&[]), fstab), "/mnt/my disk/1.jpg"), None);
+    }
+
+    #[test]
+    fn an_expected_disk_counts_like_a_listed_one() {
+        let mut mounts = MountTracker::new(table(&[ROOT, USB]), b"");
+        mounts.expect_disks(vec!["/mnt/my disk".into(), "/mnt/card".into()]);
+        assert_eq!(point(&mounts, "/mnt/card/a/1.jpg").as_deref(), Some("/mnt/card"));
+        assert_eq!(point(&mounts, "/mnt/my disk/1.jpg").or(point(&mounts, "/mnt/1.jpg")), None);
     }
 
     #[test]

@@ -59,6 +59,9 @@ pub struct Sync {
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
+    ///
+    /// Later runs with the same folder, prefix and exclusions no longer expect the disks that are missing now,
+    /// unless /etc/fstab lists them.
     #[arg(short, long, requires = "delete", conflicts_with = "watch")]
     pub yes: bool,
     /// Leave out the files and folders that match, such as '*.tmp' or 'cache/'; may be repeated
@@ -77,8 +80,8 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     let prefix = as_folder(args.prefix.0);
     check_folder(folder, &prefix)?;
     local_path::warn_of_destination(&prefix, console);
-    let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
+    let history = &SyncHistory::begin(folder, &prefix, exclude);
     let synced = SyncedFolder { folder, deletes: args.delete, is_dry_run: args.dry_run };
 
     if args.watch {
@@ -159,7 +162,12 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         history.survey(folder).await;
         let Some(inventory) = inventory else { return Ok(()) };
         pruner.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
-        roots.check()
+        roots.check()?;
+
+        if args.yes && !args.dry_run && report.failed == 0 {
+            history.retire_bare_mounts().await;
+        }
+        Ok::<(), Error>(())
     });
     let mut result = result.await?;
     bar.clear();

@@ -205,6 +205,52 @@ fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
     });
 }
 
+#[test]
+#[ignore = "end-to-end"]
+fn a_stray_file_on_a_bare_mount_point_deletes_nothing() {
+    in_sandbox(async || {
+        let desk = Desk::new("bare").await;
+        let sync = |flags: &str| desk.start(&format!("sync disk new/ --delete{flags}")).end();
+        desk.shell("mount -t tmpfs disk disk; touch disk/1.jpg disk/2.jpg");
+        desk.start("sync disk new/").end().assert_success();
+        desk.shell("rm disk/2.jpg");
+        assert!(sync("").assert_success().err.contains("1 deleted"));
+
+        desk.shell("umount disk; touch disk/stray.jpg disk/other.jpg");
+        sync(" --yes --dry-run").assert_success();
+        sync("").assert_failure("disk is not mounted");
+        desk.shell("kv stat new/1.jpg new/stray.jpg");
+
+        // After --yes, it is a folder like any other.
+        sync(" --yes").assert_success();
+        desk.shell("rm disk/stray.jpg");
+        assert!(sync("").assert_success().err.contains("1 deleted"));
+
+        desk.shell("truncate -s 9 $(find . -name sync-mounts.json); mv disk/other.jpg disk/last.jpg");
+        sync("").assert_failure("sync-mounts.json is damaged");
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn a_replaced_file_keeps_its_owner() {
+    in_sandbox(async || {
+        let desk = Desk::new("owner").await;
+        desk.shell("mkdir out; cp -r files out/all; chown -R 1234:1235 out; chmod 640 out/all/0/0.jpg");
+        for command in ["download all/ out/all", "restore backup --to out --overwrite"] {
+            desk.shell(&format!("echo edited >out/all/0/0.jpg; kv {command}; diff -r files out/all"));
+            assert_eq!(desk.shell("stat -c '%u:%g %a' out/all/0/0.jpg"), "1234:1235 640\n");
+        }
+
+        // Without the right to change owners, the file's new group must not be able to read it.
+        let client = format!("'{}' --addr {}", e2e::binary("client").display(), desk.cluster.addresses());
+        desk.shell(&format!(
+            "echo edited >out/all/0/0.jpg; setpriv --bounding-set -chown {client} download all/ out/all"
+        ));
+        assert_eq!(desk.shell("stat -c '%u:%g %a' out/all/0/0.jpg"), "0:0 600\n");
+    });
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn download_names_or_keeps_an_edited_file() {

@@ -47,6 +47,8 @@ pub enum PruneAction {
 pub enum HoldReason {
     Empty,
     Unmounted,
+    /// The path is the record of earlier mount points, and cannot be used.
+    UnknownMounts,
     DanglingLink,
     Unreadable,
 }

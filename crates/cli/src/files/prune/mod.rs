@@ -17,6 +17,7 @@ mod known_folders;
 mod local;
 #[cfg(test)]
 mod properties;
+mod seen_mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -29,7 +30,7 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use crate::{
     exclude::Exclude,
     files::{
-        mounts::MountTracker,
+        mounts::{MountTable, MountTracker},
         report::{TransferReport, is_fatal},
         unstored::UnstoredFiles,
         watch::PendingChanges,
@@ -48,6 +49,7 @@ pub use known_folders::RECORDS_MAX;
 pub use known_folders::forget_oldest;
 use local::LocalFolder;
 pub use local::has_files;
+use seen_mounts::SeenMounts;
 
 /// Maximum number of deletes in flight.
 const DELETES_MAX: usize = 64;
@@ -76,7 +78,11 @@ pub struct KeyPruner<'a> {
 
 /// The command's observations of disks and files since its start.
 pub struct SyncHistory {
-    pub mounts: Mutex<MountTracker>,
+    mounts: Mutex<MountTracker>,
+    /// The mount points of earlier runs; `None` for a user without a home directory.
+    seen_mounts: Option<SeenMounts>,
+    /// The path of their record, if it was damaged or unreadable at the start.
+    unusable_record: Option<PathBuf>,
     pub unstored: UnstoredFiles,
     /// The empty folders that earlier runs saw to be ordinary: they had files, and were not mount points.
     ordinary: Mutex<BTreeSet<PathBuf>>,
@@ -248,21 +254,57 @@ impl KeyPruner<'_> {
 }
 
 impl SyncHistory {
-    pub fn begin() -> Arc<SyncHistory> {
+    pub fn begin(folder: &Path, prefix: &[u8], exclude: &Exclude) -> Arc<SyncHistory> {
+        let seen_mounts = home::state().map(|state| SeenMounts::new(&state, folder, prefix, exclude));
+        let mut mounts = MountTracker::read();
+        let mut unusable_record = None;
+        if let Some(seen) = &seen_mounts {
+            match seen.expected() {
+                Ok(points) => mounts.expect_disks(points),
+                Err(_) => unusable_record = Some(seen.path().into()),
+            }
+        }
+
         Arc::new(SyncHistory {
-            mounts: Mutex::new(MountTracker::read()),
+            mounts: Mutex::new(mounts),
+            seen_mounts,
+            unusable_record,
             unstored: UnstoredFiles::default(),
             ordinary: Mutex::default(),
             emptied: Mutex::default(),
         })
     }
 
-    /// Records for later runs which subfolders are ordinary, and learns that from earlier ones. Even a run
-    /// that deletes nothing must call this before it uploads, because a folder may have become a mount point.
+    /// Notes the current mounts, for this run and for later ones. Blocks on the file system.
+    pub fn observe_mounts(&self, now: MountTable) {
+        let mounted: Vec<PathBuf> = now.points().cloned().collect();
+        self.mounts.lock().unwrap().update(now);
+        if let Some(Err(error)) = self.seen_mounts.as_ref().map(|seen| seen.record(&mounted)) {
+            log::debug!("cannot keep a record of the mount points: {error}");
+        }
+    }
+
+    /// Stops expecting the disks that are missing now, once the user has confirmed that their files are gone.
+    pub async fn retire_bare_mounts(self: &Arc<Self>) {
+        let history = self.clone();
+        let retired = spawn_blocking(move || {
+            let mounted: Vec<PathBuf> = MountTable::read().points().cloned().collect();
+            // After a failure, the next deletion just needs `--yes` again.
+            if let Some(Err(error)) = history.seen_mounts.as_ref().map(|seen| seen.retire_bare(&mounted)) {
+                log::debug!("cannot retire the mount points: {error}");
+            }
+        });
+        retired.await.expect("looking at files does not panic");
+    }
+
+    /// Records for later runs the mount points, and which subfolders are ordinary, and learns the latter from
+    /// earlier ones. Even a run that deletes nothing must call this before it uploads, because a folder may
+    /// have become a mount point.
     pub async fn survey(self: &Arc<Self>, folder: &Path) {
         let history = self.clone();
         let folder = folder.to_path_buf();
         let surveyed = spawn_blocking(move || {
+            history.observe_mounts(MountTable::read());
             let emptied = home::state().and_then(|state| {
                 let emptied = known_folders::update(&state.join("sync"), &folder);
                 emptied.inspect_err(|error| log::debug!("cannot keep a record of the folders: {error}")).ok()
@@ -293,6 +335,11 @@ impl SyncHistory {
                     item.meta.modify_revision,
                     verdict,
                 );
+                if verdict == PruneAction::Delete
+                    && let Some(record) = &self.unusable_record
+                {
+                    verdict = PruneAction::Hold(record.clone(), HoldReason::UnknownMounts);
+                }
             }
 
             if verdict == PruneAction::Delete {
@@ -363,6 +410,7 @@ impl WithheldKeys {
             let why = match reason {
                 HoldReason::Empty => "is empty",
                 HoldReason::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
+                HoldReason::UnknownMounts => "is damaged or unreadable, so any disk may be missing",
                 HoldReason::DanglingLink => "is a dangling link",
                 HoldReason::Unreadable => "cannot be read",
             };

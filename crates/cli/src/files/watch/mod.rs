@@ -195,7 +195,7 @@ impl FolderWatch<'_> {
             let old_polling_reason = watcher.polls_because;
             let maintenance = spawn_blocking(move || {
                 let mounts = MountTable::read();
-                history.mounts.lock().unwrap().update(mounts.clone());
+                history.observe_mounts(mounts.clone());
                 (watcher.maintain(mounts), watcher)
             });
             let result;
