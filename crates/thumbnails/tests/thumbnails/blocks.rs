@@ -33,8 +33,8 @@ fn every_truncation_is_found() {
     for (number, file) in pictures().iter().enumerate() {
         for length in 0..=file.len() {
             assert_eq!(
-                has_all_blocks(&file[..length]),
-                length == file.len(),
+                coverage(&file[..length]),
+                if length == file.len() { Coverage::Complete } else { Coverage::Incomplete },
                 "{length} bytes of picture {number}"
             );
         }
@@ -80,6 +80,8 @@ fn a_picture_may_end_in_many_zeros() {
 fn a_progressive_picture_is_never_known_to_be_whole() {
     let file = include_bytes!("samples/progressive.jpg");
     assert!((0..=file.len()).all(|length| !has_all_blocks(&file[..length])));
+    assert_eq!(coverage(&file[..file.len() - 2]), Coverage::Unknown);
+    assert_eq!(coverage(&file[..20]), Coverage::Incomplete);
 }
 
 #[test]
