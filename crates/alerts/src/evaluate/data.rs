@@ -160,9 +160,16 @@ fn trash_purged(facts: &ClusterFacts, name: &str, purged: PurgedFiles) -> AlertC
     })
 }
 
-/// Checks whether a mirror's remote copy is incomplete, or a board cannot find it.
+/// Checks whether a mirror's remote copy is incomplete, or a board cannot find it or has a weak key for it.
 fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     AlertCheck::when(proof.is_incomplete || !proof.stray_boards.is_empty(), || {
+        let mut boards = proof.stray_boards.iter();
+        if let Some(board) = boards.find_map(|board| board.strip_suffix(rules::MIRROR_WEAK_KEY_SUFFIX)) {
+            return format!(
+                "{board} sends nothing for the mirror {name}, because anybody can read a copy with its weak key; \
+                 make a new one: docs/upgrading.md#replace-a-weak-key"
+            );
+        }
         if proof.stray_boards.is_empty() && proof.is_uncertain {
             return format!(
                 "the copy of the mirror {name} may lack files; `sudo rusty-kv mirror check {name} --send` sends \

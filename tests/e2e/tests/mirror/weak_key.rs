@@ -21,7 +21,7 @@ async fn weak_key_sends_nothing_and_raises_an_alert_until_it_is_replaced() {
     home.cli.run(&["mirror", "adopt", "away"]).assert_failure("weak key");
     stop(mirror);
     home.cli.run_ok(&["mirror", "check", "away"]);
-    home.assert_alert("mirror-broken", true).await;
+    home.assert_alert("replace-a-weak-key", true).await;
     assert_eq!(files_below(&remote).len(), 0);
 
     home.encrypt(remote.to_str().unwrap());
