@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{Home, LIMIT_S, connections::intercept_remote, parts::serve_ftp, stop};
 
-/// Forwards control connections to an FTP server that serves `root`, but answers MLSD of a missing folder with
-/// 501, as pyftpdlib does.
+/// Forwards control connections to an FTP server that serves `root`, but announces MLSD, and answers it with 501
+/// for a missing folder, as pyftpdlib does.
 async fn forward_with_501(listener: TcpListener, server_port: u16, root: PathBuf) {
     while let Ok((client, _)) = listener.accept().await {
         let server = TcpStream::connect(("127.0.0.1", server_port)).await.unwrap();
@@ -26,6 +26,9 @@ async fn forward_with_501(listener: TcpListener, server_port: u16, root: PathBuf
                     Ok(Some(command)) = commands.next_line() => match command.strip_prefix("MLSD ") {
                         Some(folder) if !root.join(folder).is_dir() => {
                             (&mut to_client, "501 No such directory.".to_owned())
+                        }
+                        None if command == "FEAT" => {
+                            (&mut to_client, "211-Features\r\n MLST type*;size*;\r\n211 End".to_owned())
                         }
                         _ => (&mut to_server, command),
                     },
@@ -46,6 +49,7 @@ async fn new_folders_reach_an_ftp_server_that_answers_501() {
     let (_server, port) = serve_ftp(&home, &remote).await;
     tokio::spawn(forward_with_501(intercept_remote(&home).await, port, remote.clone()));
     home.store("2027/01/05/a.jpg", 100);
+    home.rclone.run(&["lsf", "--retries=1", "nas:annas"]).assert_failure("501 No such directory");
 
     let _mirror = home.mirror("nas:annas/cams", &[]);
     let picture = async || fs::read(remote.join("annas/cams/2027/01/05/a.jpg")).unwrap_or_default();
