@@ -16,7 +16,6 @@ use replica::{
 };
 use rules::TRASH_DEFAULT_S;
 use tokio::task::JoinSet;
-use tokio_stream::StreamExt as _;
 
 use crate::{
     error::{Error, Result, stored_meta},
@@ -350,44 +349,6 @@ impl Handle {
 
         results.sort_by_key(|(position, _)| *position);
         combine_outcomes(results.into_iter().map(|(_, result)| result).collect())
-    }
-
-    /// Restores a value that the principal has stored and deleted itself, for which the caller vouches.
-    /// Nothing is replaced, so the right to add suffices. Does nothing if no trash has that revision.
-    pub async fn restore_own(&self, key: &Key, revision: u64) -> Result<()> {
-        self.principal().check(Access::Add, key.as_bytes())?;
-        self.expire_barrier();
-
-        let key = key.clone();
-        let find = move |view: View<'_>| {
-            let Some(entry) = state::trashed_revision(view.state, key.as_bytes(), revision)? else {
-                return Ok(None);
-            };
-            let record = state::trashed_record(view.state, &entry)?;
-            Ok(Some((entry, Object { key, record, rules: BucketRules::default() })))
-        };
-        let Some((entry, object)) = self.view(find).await? else { return Ok(()) };
-
-        match self.restore_entry(entry, object.record.value.clone(), false).await? {
-            // A restore never evicts, but this file has as much right to the space as any new one.
-            DOES_NOT_FIT => self.upload_again(&object).await,
-            _ => Ok(()),
-        }
-    }
-
-    /// Stores a trashed value as a new upload, which may evict older files.
-    async fn upload_again(&self, object: &Object) -> Result<()> {
-        let size = object.record.value.size();
-        let mut upload = self.upload(&object.key, Some(size)).await?;
-        let mut download = self.download(object, 0, size).await?;
-        while let Some(chunk) = download.next().await.transpose()? {
-            upload.write(chunk).await?;
-        }
-
-        let mut uploaded = upload.finish(None).await?;
-        let name = String::from_utf8_lossy(object.key.as_bytes());
-        self.add(&name, &mut uploaded, object.record.metadata.clone().unwrap_or_default()).await?;
-        Ok(())
     }
 
     /// Restores one entry to its key, or to a free name if the key has other contents and `overwrite` is

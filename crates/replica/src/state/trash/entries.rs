@@ -106,16 +106,6 @@ pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option
     Ok(Some(entry))
 }
 
-/// The entry of the value that a key got with this revision.
-pub fn trashed_revision(
-    store: &dyn StateStore,
-    key: &[u8],
-    revision: Index,
-) -> Result<Option<TrashEntry>, Error> {
-    let next = entry_after(store, key, first_id_at(revision + 1) - 1)?;
-    Ok(next.filter(|entry| entry.head.meta.modified == revision))
-}
-
 /// The first ids on a list.
 pub fn oldest_trash_ids(
     store: &dyn StateStore,
