@@ -32,6 +32,7 @@ fn deleted_and_overwritten_files_come_back() {
         board.substitute("DIR", "originals");
         board.follow("download laptop/");
         assert_eq!(pictures::read(&board.path("originals")), intact);
-        page.assert_all_used_but(&[]);
+        // Only a backup that has outlived a week can be released.
+        page.assert_all_used_but(&["backup --list", "--release"]);
     });
 }
