@@ -146,7 +146,10 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
     upload("new", 9..16);
 
     let said = cluster.cli(&["trash", "restore", "ring/old/", "--dry-run"], 0);
-    assert!(said.contains("would restore 3 files") && said.contains("6 files would not fit"), "{said}");
+    assert!(
+        said.contains("would restore 3 files") && said.contains("6 files would not be restored"),
+        "{said}"
+    );
     let said = cluster.cli(&["trash", "restore", "ring/old/"], 5);
     assert!(said.contains("restored 3 files") && said.contains("6 files could not be restored"), "{said}");
     assert_eq!((count(&["list", "ring/"]), count(&["trash", "list", "ring/"])), (10, 6));
@@ -161,7 +164,7 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
-async fn restore_names_the_rules_of_a_deleted_bucket() {
+async fn restore_brings_back_the_rules_of_a_deleted_bucket() {
     let cluster = Cluster::new("undo-rules", 1, Discovery::Alone).formed().await;
     crate::keys::ready_client(&cluster).await;
     let run = |line: &str| cluster.cli(&line.split(' ').collect::<Vec<_>>(), 0);
@@ -176,7 +179,10 @@ async fn restore_names_the_rules_of_a_deleted_bucket() {
     let said = run("trash restore cams/ --dry-run");
     assert!(said.contains(&line) && said.contains("would restore 1 file"), "{said}");
     let said = run("trash restore cams/");
-    assert!(said.contains(&line) && said.contains("restored 1 file"), "{said}");
+    assert!(
+        said.contains(&format!("with its rules: {rules}\n")) && said.contains("restored 1 file"),
+        "{said}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
