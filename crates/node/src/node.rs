@@ -35,6 +35,7 @@ use crate::{
         removal::Removal,
         settings::{LiveSettings, ftp_listener},
         shutdown::Shutdown,
+        starts::Starts,
         unformed::FormationState,
         uploads::Uploads,
     },
@@ -53,6 +54,7 @@ pub struct Node {
     /// A random number drawn at each start of the process.
     pub(crate) boot: u64,
     pub(crate) started: Instant,
+    pub(crate) starts: Arc<Starts>,
     /// A hint that identifies the board, if one can be derived.
     pub(crate) board: Option<u64>,
     pub(crate) config: Config,
@@ -109,6 +111,7 @@ pub struct Member {
 pub struct NodeParts {
     pub id: NodeId,
     pub boot: u64,
+    pub starts: Starts,
     pub board: Option<u64>,
     pub config: Config,
     pub book: Arc<AddressBook>,
@@ -125,6 +128,7 @@ impl Node {
             id: parts.id,
             boot: parts.boot,
             started: Instant::now(),
+            starts: Arc::new(parts.starts),
             board: parts.board,
             blobs: Arc::new(LocalBlobs::new(parts.blobs, parts.config.limits.uploads)),
             thumbnails: ThumbnailCache::new(

@@ -10,7 +10,7 @@ use futures_util::stream::BoxStream;
 use proto::v1::{self as wire, Reason, raft_server};
 use raft::NodeId;
 use replica::state::{self, BlobRef};
-use storage::BlobHash;
+use storage::{BlobHash, OldCopy, StartHistory};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -28,7 +28,7 @@ use crate::{
         state_repair::{TransferSlot, serve_state},
         value_repair::serve_copy,
     },
-    live_state::unformed::Hello,
+    live_state::{starts::WitnessedStream, unformed::Hello},
     local_blobs::{BlobWriteError, BlobWriter, CHUNK_BYTES, serve},
     net::{
         stream::{Reply, ResponseStream, response_stream},
@@ -127,7 +127,11 @@ impl RaftService {
 
     /// Checks the hello that opens a stream of Raft messages. A node that has neither a cluster nor a
     /// certificate records the hello before it refuses the stream.
-    async fn admit(&self, caller: &Caller, hello: &wire::peer_frame::Hello) -> Result<&Member, Error> {
+    async fn admit(
+        &self,
+        caller: &Caller,
+        hello: &wire::peer_frame::Hello,
+    ) -> Result<WitnessedStream, Error> {
         self.check_caller(caller, NodeId(hello.from))?;
         if hello.protocol_version != PROTOCOL_VERSION {
             let message = format!(
@@ -149,7 +153,8 @@ impl RaftService {
             });
         }
 
-        self.member_of(caller, &hello.cluster_id, NodeId(hello.from)).await
+        self.member_of(caller, &hello.cluster_id, NodeId(hello.from)).await?;
+        check_starts(&self.node, hello)
     }
 
     /// Adds the address where a caller may itself listen to the address book, and returns it. `None` if the
@@ -221,11 +226,10 @@ impl raft_server::Raft for RaftService {
             _ => return Err(malformed("no hello: a stream between nodes must start with one").into()),
         };
 
-        if let Err(refusal) = self.admit(&caller, &hello).await {
-            log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
-            return Err(refusal.into());
-        }
         let from = NodeId(hello.from);
+        let witnessed = self.admit(&caller, &hello).await.inspect_err(|refusal| {
+            log::debug!(peer:% = from, reason = refusal.message(); "refused a stream");
+        })?;
         self.record_caller_address(remote, hello.port);
 
         let (welcomes, stream) = mpsc::channel(1);
@@ -239,6 +243,7 @@ impl raft_server::Raft for RaftService {
                 refusal = until_below_floor(&node, &hello) => Err(refusal.into()),
                 () = node.stopped() => Err(stopping().into()),
             };
+            drop(witnessed);
             if let Err(status) = result {
                 let _ = welcomes.send(Err(status)).await;
             }
@@ -457,6 +462,22 @@ impl RaftService {
             Ok(has_applied && node.blobs.files.promise(&hash, collect)?.is_some())
         }
     }
+}
+
+/// Fails if the sender of this hello runs on an old copy of its data (safety rule 9).
+fn check_starts(node: &Node, hello: &wire::peer_frame::Hello) -> Result<WitnessedStream, Error> {
+    let parse = |starts: wire::StartHistory| {
+        StartHistory::from_parts((starts.series, starts.count, starts.boots))
+            .ok_or_else(|| malformed("an impossible history of starts"))
+    };
+    let history = hello.starts.clone().map(parse).transpose()?;
+
+    node.starts.admit(NodeId(hello.from), hello.boot_nonce, history).map_err(|OldCopy| {
+        rejected(
+            Reason::OldCopy,
+            "the caller runs on an old copy of its data: it lacks a start that this node has seen",
+        )
+    })
 }
 
 /// Fails if the sender of this hello is known to be below the floor of feature levels.

@@ -311,6 +311,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
         snapshot_under_way: progress.is_some_and(|peer| peer.needs_snapshot),
         stays_behind: progress.is_some_and(|peer| peer.stays_behind),
         connect_failed_ms_ago: node.relay.connect_failed_ms_ago(id),
+        old_copy: node.starts.witness.lock().unwrap().has_refused(id),
         feature_level: if is_self { Some(LEVEL) } else { node.book.level_of(id) },
         down_since_ms: if is_silent { node.alerts.down_since_ms(id) } else { None },
     }

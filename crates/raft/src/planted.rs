@@ -164,6 +164,16 @@ pub enum Bug {
     SecondPromise,
     /// Other nodes learn of a promise before it is on the disk.
     PromiseNotDurable,
+    /// A node that runs on an old copy of its data is not refused.
+    OldCopyVotes,
+    /// Other nodes learn of a start that is not on the disk.
+    StartNotDurable,
+    /// A member votes although a voter says that it was removed.
+    DisownedVotes,
+    /// A member that has just started votes before the others can say that it was removed.
+    VotesBeforeAnswers,
+    /// A claim that a member was removed never ends.
+    ClaimStays,
     /// Changes nothing. A test that reports this bug as found does not check anything.
     Canary,
 }

@@ -12,6 +12,7 @@
 //! | `blobs/` | large values |
 //! | `reserve` | space set aside for the time when the disk is full |
 //! | `thumbnails/` | a cache, which may be removed at any time |
+//! | `starts`, `peer-starts` | the latest starts of this node, and of its peers |
 //! | `unverified` | marks that the blobs come from a node that was set aside and have not been read again yet |
 //! | `suspect` | why the node must not start under its id again |
 //! | `aside.<n>/` | the files of an earlier node that had to give up its id |
@@ -51,6 +52,7 @@ mod reach;
 mod recover;
 mod recovery_plan;
 mod set_aside;
+mod start_files;
 
 use std::{
     ffi::OsStr,

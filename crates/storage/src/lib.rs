@@ -49,6 +49,7 @@ mod mem_generations;
 mod reserve;
 mod segment_log;
 mod space;
+mod starts;
 mod state_store;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -79,6 +80,7 @@ pub use mem_generations::MemGenerations;
 pub use reserve::Reserve;
 pub use segment_log::SegmentLog;
 pub use space::{FLOOR_DIVISOR, FrozenSize, SpaceMonitor, SpaceReport, SpaceState};
+pub use starts::{OldCopy, STARTS_MAX, StartHistory, StreamId, Witness};
 pub use state_store::{JoinKeyFn, Pair, Scan, StateStore, Write};
 pub use tmpfs::is_in_memory;
 

@@ -125,6 +125,12 @@ fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
 
 /// Checks whether the leader has found that the member lost acknowledged entries.
 fn suspect(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
+    if views(facts, id).any(|(_, member)| member.old_copy) {
+        return AlertCheck::holds(format!(
+            "the card of {name} is an old copy, such as a restored image, so the board no longer counts"
+        ));
+    }
+
     match &facts.suspects {
         Some(suspects) if suspects.contains(&id) => {
             AlertCheck::holds(format!("the disk of {name} has lost data, so the board no longer counts"))

@@ -15,5 +15,6 @@ pub mod relay_stream;
 pub mod removal;
 pub mod settings;
 pub mod shutdown;
+pub mod starts;
 pub mod unformed;
 pub mod uploads;

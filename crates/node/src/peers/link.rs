@@ -9,9 +9,13 @@
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use ::dial::REDIAL_PERIOD;
-use proto::v1 as wire;
+use proto::{
+    details,
+    v1::{self as wire, Reason},
+};
 use raft::{Envelope, NodeId};
 use replica::Input;
+use storage::StartHistory;
 use tokio::{
     sync::mpsc,
     task::JoinSet,
@@ -158,10 +162,10 @@ impl Link {
                 return Err(StreamError::from("another node answers there now"));
             }
 
-            let answer = client
-                .converse(ReceiverStream::new(stream))
-                .await
-                .map_err(|status| StreamError::from(status.message()))?;
+            let answer = client.converse(ReceiverStream::new(stream)).await.map_err(|refusal| {
+                self.record_refusal(&refusal, proven_id.is_some());
+                StreamError::from(refusal.message())
+            })?;
             let mut welcomes = answer.into_inner();
             let welcome = welcomes.message().await.map_err(|status| StreamError::from(status.message()))?;
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
@@ -202,8 +206,21 @@ impl Link {
         }
     }
 
+    /// Passes on what the peer's refusal of a stream says about this node. `is_proven` is false in an open
+    /// cluster, where anybody could claim that this node was removed.
+    fn record_refusal(&self, refusal: &tonic::Status, is_proven: bool) {
+        match details::read(refusal.details()).map(|detail| detail.reason()) {
+            Some(Reason::OldCopy) => self.inbox.complete([Input::RefusedAsOldCopy(self.peer)]),
+            Some(Reason::Removed) if is_proven => self.node.record_removal_claim(self.peer, false),
+            // Only a recovery moves a node to another cluster, and it removes all other members.
+            Some(Reason::OtherCluster) if is_proven => self.node.record_removal_claim(self.peer, true),
+            _ => {}
+        }
+    }
+
     fn hello(&self) -> wire::peer_frame::Hello {
         let me = self.node.identity();
+        let starts = self.node.starts.own.as_ref().map(StartHistory::to_parts);
         wire::peer_frame::Hello {
             protocol_version: PROTOCOL_VERSION,
             cluster_id: self.cluster_id.to_vec().into(),
@@ -213,6 +230,7 @@ impl Link {
             port: me.port.into(),
             name: me.name,
             cluster_name: me.cluster_name,
+            starts: starts.map(|(series, count, boots)| wire::StartHistory { series, count, boots }),
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Periodic tasks of a running node: they watch the free disk space, check for stores that failed in the
-//! background, log changes of role and save the members' addresses.
+//! background, log changes of role and save the members' addresses and starts.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -7,7 +7,7 @@ use std::{
 };
 
 use raft::RoleName;
-use storage::{BlobHash, LogStore, Reserve, SpaceMonitor, SpaceState, StateStore};
+use storage::{BlobHash, DataDir, LogStore, Reserve, SpaceMonitor, SpaceState, StateStore};
 use tokio::{task::spawn_blocking, time::Instant};
 
 use crate::{
@@ -19,6 +19,8 @@ use crate::{
 };
 
 const SPACE_PERIOD: Duration = Duration::from_secs(1);
+/// The pause before the starts of peers are saved again, if that has failed.
+const SAVE_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The pause before addresses are saved. Changes come in bursts: all members are found within seconds.
 const SAVE_PAUSE: Duration = Duration::from_millis(300);
 
@@ -208,6 +210,36 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
             Some(()) = membership_changes => {}
             _ = changes.changed() => {}
             _ = formed.changed() => {}
+        }
+    }
+}
+
+/// Saves the starts of the peers when they have changed.
+pub fn remember_starts(node: Arc<Node>) -> impl Future<Output = ()> {
+    let mut saved = node.starts.witness.lock().unwrap().known().clone();
+    async move {
+        loop {
+            node.starts.changed.notified().await;
+            let Some(status) = node.member().map(|member| member.engine.status()) else { continue };
+            let known = {
+                let mut witness = node.starts.witness.lock().unwrap();
+                witness.retain(|id| status.membership.contains(id));
+                witness.known().clone()
+            };
+            if known == saved {
+                continue;
+            }
+
+            let (dir, id, to_save) = (node.config.data_dir.clone(), node.id, known.clone());
+            match spawn_blocking(move || DataDir::save_peer_starts(&dir, id, to_save)).await {
+                Ok(Ok(())) => saved = known,
+                Ok(Err(error)) => {
+                    log::debug!(error:%; "the starts of the peers could not be saved");
+                    tokio::time::sleep(SAVE_RETRY_PAUSE).await;
+                    node.starts.changed.notify_one();
+                }
+                Err(_) => return,
+            }
         }
     }
 }

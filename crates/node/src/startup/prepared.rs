@@ -1,9 +1,12 @@
 //! Builds a node from its stores, and spawns its background tasks.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+};
 
 use config::{Config, Formation, InMemory};
-use storage::{Blobs, DAMAGE_ADVICE, DataDir, Reserve, SpaceMonitor};
+use storage::{Blobs, DAMAGE_ADVICE, DataDir, Reserve, SpaceMonitor, Witness};
 use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
 
 use super::{
@@ -23,7 +26,7 @@ use crate::{
     events,
     fatal::FatalErrors,
     integrity::state_repair::RepairOutcome,
-    live_state::active_state::ActiveState,
+    live_state::{active_state::ActiveState, starts::Starts},
     metrics,
     peers::{lan, locate},
     security::tls::Tls,
@@ -99,11 +102,19 @@ impl PreparedNode {
             ));
         }
 
+        let boot = random()?;
+        let starts = Starts {
+            own: dir.record_start(id, boot).map_err(with_advice)?,
+            witness: Mutex::new(Witness::new(dir.peer_starts(id))),
+            ..Starts::default()
+        };
+
         let (fatal, failures) = FatalErrors::channel();
         let state = ActiveState::new(state);
         let parts = NodeParts {
             id,
-            boot: random()?,
+            boot,
+            starts,
             board: board_hint::of(&config),
             config,
             book,
@@ -143,6 +154,7 @@ impl PreparedNode {
 
         tokio::spawn(periodic::watch_disk(node.clone(), space, reserve, log, fatal));
         tokio::spawn(periodic::remember_addresses(node.clone(), address_cache));
+        tokio::spawn(periodic::remember_starts(node.clone()));
         tokio::spawn(locate(node.clone()));
         tokio::spawn(metrics::serve(node.clone()));
         tokio::spawn(form(node.clone(), member.image.formation.clone(), member));

@@ -280,6 +280,7 @@ mod tests {
         let only_lacks_entries =
             |reason: SuspectReason| reason.to_string().starts_with(storage::SUSPECT_FOR_LOST_ENTRIES);
         assert!(only_lacks_entries(SuspectReason::Forgot { durable: 1 }));
+        assert!(only_lacks_entries(SuspectReason::OldCopy { witness: raft::NodeId(2) }));
         assert!(!only_lacks_entries(SuspectReason::StateDiffers { index: 1 }));
     }
 }

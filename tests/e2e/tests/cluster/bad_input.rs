@@ -321,6 +321,7 @@ async fn invalid_peers() {
         port: 1,
         name: "impostor".into(),
         cluster_name: status.cluster_name.clone(),
+        starts: None,
     };
 
     for (hello, reason) in [
@@ -460,6 +461,7 @@ async fn broken_invariant_exits() {
         port: 1,
         name: "leader".into(),
         cluster_name: before.cluster_name.clone(),
+        starts: None,
     };
     let frames = vec![
         frame(peer_frame::Part::Hello(hello)),

@@ -81,8 +81,8 @@ async fn stale_log_makes_a_new_node() {
     );
 }
 
-/// An old copy of a whole data directory is consistent in itself. Only the leader, which has received later
-/// messages from this node, can detect that it is old.
+/// An old copy of a whole data directory is consistent in itself. Without a history of starts, only the leader,
+/// which has received later messages from this node, can detect that it is old.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn leader_detects_stale_directory() {
@@ -96,6 +96,7 @@ async fn leader_detects_stale_directory() {
     let data = cluster.nodes[victim].data_dir().to_owned();
     let older = cluster.path().join("older");
     copy_dir(&data, &older);
+    fs::remove_file(older.join("starts")).unwrap();
     cluster.nodes[victim].start();
 
     let load = Load::start(&cluster, PLAN).await;

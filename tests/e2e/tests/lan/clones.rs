@@ -41,7 +41,7 @@ fn copied_card_is_reported_and_a_moved_one_is_not() {
 
 #[test]
 #[ignore = "end-to-end"]
-fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
+fn copy_of_a_voter_is_refused_or_else_named() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-idle-clone", &lan.boards);
         cluster.close(3).await;
@@ -55,6 +55,13 @@ fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
         original.start();
         succeed(witness, &["set", "the copy", "lacks this"]).await;
 
+        copy.start();
+        assert_eq!(copy.wait_for_end(LIMIT_S).code(), Some(1), "it lacks the original's last start");
+        succeed(witness, &["set", "the original", "still serves"]).await;
+
+        // This stands for a copy of the running board, which lacks no start.
+        std::fs::remove_file(copy.data_dir().join("suspect")).unwrap();
+        std::fs::copy(original.data_dir().join("starts"), copy.data_dir().join("starts")).unwrap();
         copy.start();
         for node in [&*witness, &*original, &*copy] {
             let alerts = async || output_text(&node.local_cli(&["alerts"]));

@@ -76,3 +76,11 @@ fn failing_uploads_name_a_leader_that_accepts_no_connection() {
     assert!(!text_with(None).contains("pi1"));
     assert!(!text_with(Some(600_000)).contains("pi1"), "that was before the uploads failed");
 }
+
+#[test]
+fn any_board_that_has_refused_an_old_copy_names_it() {
+    let mut facts = healthy();
+    facts.of(2).members[2].old_copy = true;
+    assert_eq!(facts.alerts(), ["member-suspect pi3"]);
+    assert!(text_of(&facts).contains("is an old copy"));
+}

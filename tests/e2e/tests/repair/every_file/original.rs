@@ -62,6 +62,8 @@ impl Original {
         copy_dir(original.cluster.nodes[0].data_dir(), &original.data_dir(Layout::AloneAfterStop));
         if let Some(neighbour) = original.cluster.nodes.get(1) {
             copy_dir(neighbour.data_dir(), &original.lagging_dir());
+            // This copy stands for a board that was off, and must not be refused as a restored image.
+            fs::remove_file(original.lagging_dir().join("starts")).unwrap();
         }
         original.cluster.start();
         original.cluster.settled().await;
