@@ -290,7 +290,15 @@ impl Node {
 
     /// Returns whether this node has learned that it was removed from its cluster.
     pub fn is_removed(&self) -> bool {
-        self.removal.is_removed(|| self.has_leader())
+        self.removal.is_removed(|| self.has_leader(), Instant::now)
+    }
+
+    /// Records that the peer `by`, which has proven its id, says that this node was removed. `is_recovered` is
+    /// true if that peer is known to be in another cluster.
+    pub(crate) fn record_removal_claim(&self, by: NodeId, is_recovered: bool) {
+        let Some(member) = self.member() else { return };
+        member.engine.inbox().complete([replica::Input::Disowned(by)]);
+        self.removal.record_claim(is_recovered.then_some(by), self.has_leader(), Instant::now());
     }
 
     /// Whether this node leads or knows a leader.
@@ -361,7 +369,14 @@ impl Node {
 
     /// The message for the owner of a board that was removed from its cluster.
     pub(crate) fn removed_message(&self) -> String {
-        format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin())
+        let removed =
+            format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin());
+        let Some(recovered) = self.removal.recovered_node() else { return removed };
+
+        let name = self.book.name_of(recovered).unwrap_or_else(|| recovered.to_string());
+        format!(
+            "{removed}. The cluster was recovered on {name}; to go on with the old boards instead, switch {name} off"
+        )
     }
 
     /// Instructions for making a board that belongs to a cluster join one as a new node.

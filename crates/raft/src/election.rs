@@ -42,13 +42,20 @@ impl Node {
         self.election_deadline = self.now + self.rng.between(longest * min / max, longest);
     }
 
-    /// Starts a pre-vote if the election timer has run out, unless this member is waiting for its own disk.
+    /// Starts a pre-vote if the election timer has run out, unless this member is waiting for its own disk, or
+    /// abstains.
     pub(crate) fn pre_vote_if_timed_out(&mut self) {
         let Some(delay) = self.campaign_delay() else { return };
         if self.now < self.election_deadline + delay
             || !self.is_hard_state_durable()
             || self.stalled_seq.is_some()
         {
+            return;
+        }
+
+        if self.abstains() {
+            self.become_follower(None);
+            self.restart_election_timer();
             return;
         }
 
@@ -86,11 +93,15 @@ impl Node {
             .then_some(LEARNER_DELAY_ELECTION_TIMEOUTS * self.config.election_max_ticks)
     }
 
+    /// Whether this member leads, or has heard a leader within the shortest election timeout.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.is_leader()
+            || self.leader_heard_at.is_some_and(|at| self.now - at < self.config.election_min_ticks)
+    }
+
     pub(crate) fn on_pre_vote(&mut self, from: NodeId, term: Term, last: LogId) {
         // While a leader is heard, no pre-vote is granted to replace it (the other half of CheckQuorum).
-        let has_leader = self.is_leader()
-            || self.leader_heard_at.is_some_and(|at| self.now - at < self.config.election_min_ticks);
-        let granted = term == self.hard_state.term && !has_leader && last >= self.log.last();
+        let granted = term == self.hard_state.term && !self.hears_leader() && last >= self.log.last();
         self.send(from, Message::PreVoteReply { granted, asked: term });
     }
 
@@ -186,11 +197,13 @@ impl Node {
     }
 
     fn send_to_voters(&mut self, message: Message) {
-        let me = self.config.id;
-        let voters: Vec<NodeId> =
-            self.membership().members().filter(|id| *id != me && self.membership().is_voter(*id)).collect();
-        for voter in voters {
+        for voter in self.other_voters() {
             self.send(voter, message.clone());
         }
+    }
+
+    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
+        let me = self.config.id;
+        self.membership().members().filter(|id| *id != me && self.membership().is_voter(*id)).collect()
     }
 }

@@ -118,6 +118,7 @@
 //! | low mark | the free disk space below which a leader refuses new data |
 //! | floor | the free disk space below which a follower refuses entries, unless its leader refuses new data |
 
+mod abstention;
 mod config;
 mod durable;
 mod election;
@@ -142,6 +143,7 @@ mod snapshots;
 mod terms;
 mod transfer;
 
+pub use abstention::DISOWNED_S;
 pub use config::Config;
 pub use entry::{Batch, Entry, HardState, Install, Payload};
 pub use id::{Index, LogId, NodeId, ReadId, Seq, Term};

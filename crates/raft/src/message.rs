@@ -67,6 +67,14 @@ pub enum Message {
     },
 }
 
+impl Message {
+    /// Whether this asks for a vote or a pre-vote, or answers such a request.
+    pub(crate) fn is_of_election(&self) -> bool {
+        use Message::{PreVote, PreVoteReply, RequestVote, RequestVoteReply};
+        matches!(self, PreVote { .. } | PreVoteReply { .. } | RequestVote { .. } | RequestVoteReply { .. })
+    }
+}
+
 /// AppendEntries (the paper's figure 2); without entries it is a heartbeat and a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Append {

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     Batch, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output,
     Payload, ReadDone, ReadId, Refusal, Report, RoleName, Seq, StateHash, Term, Terms,
+    abstention::Abstention,
     durable::Durable,
     log::Log,
     message::Append,
@@ -57,6 +58,7 @@ pub struct Node {
     pub(crate) stalled_seq: Option<Seq>,
     /// The batch that contains a vote just given: the election timer restarts once it is durable.
     pub(crate) vote_seq: Option<Seq>,
+    pub(crate) abstention: Abstention,
     pub(crate) rng: Rng,
 
     /// The counter of the latest `ReadId`.
@@ -169,6 +171,7 @@ impl Node {
             slow_disk_transfer_at: None,
             stalled_seq: None,
             vote_seq: None,
+            abstention: Abstention::default(),
             read_counter: 0,
             pending: Batch::default(),
             next_seq: Seq(1),
@@ -217,7 +220,7 @@ impl Node {
     pub fn receive(&mut self, envelope: Envelope) {
         assert_eq!(envelope.to, self.config.id, "a message for somebody else");
         let Envelope { from, term, message, .. } = envelope;
-        if from == self.config.id {
+        if from == self.config.id || message.is_of_election() && self.abstains() {
             return;
         }
 

@@ -65,7 +65,7 @@ fn describe(facts: &ClusterFacts) -> String {
     };
     format!(
         "since a recovery, two clusters store separately; the old boards ({old}) must join the recovered \
-         cluster ({recovered})"
+         cluster ({recovered}). To keep the old cluster instead, switch {recovered} off"
     )
 }
 

@@ -1,4 +1,7 @@
-//! Whether this node was removed from its cluster.
+//! Whether this node was removed from its cluster, for its status and its answers to clients.
+//!
+//! A *claim* is a proven peer's statement that this node was removed. That peer may belong to a recovered cluster
+//! while this one keeps running. So a claim counts only while this node has no leader, and while it is repeated.
 
 use std::{
     sync::{
@@ -8,17 +11,28 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long this node must be without a leader before it believes a member's statement that it was removed:
-/// long enough for several elections.
+use raft::NodeId;
+
+/// How long claims must go on before this node believes them: long enough for several elections.
 const DISOWNED_AFTER: Duration = Duration::from_secs(5);
+/// How long a claim counts after its last repetition.
+const CLAIM_LIFE: Duration = Duration::from_secs(raft::DISOWNED_S);
 
 #[derive(Default)]
 pub struct Removal {
     is_certain: AtomicBool,
-    /// When a member first claimed that this node was removed, while this node had no leader.
-    disowned_since: Mutex<Option<Instant>>,
+    claims: Mutex<Option<Claims>>,
     /// Held while this node, as leader, removes a member.
     pub of_another: tokio::sync::Mutex<()>,
+}
+
+/// A run of claims without a long pause, and without a leader.
+#[derive(Clone, Copy)]
+struct Claims {
+    first: Instant,
+    last: Instant,
+    /// A claimant that is in another cluster now, which only a recovery causes.
+    recovered: Option<NodeId>,
 }
 
 impl Removal {
@@ -27,26 +41,51 @@ impl Removal {
         self.is_certain.store(true, Ordering::Relaxed);
     }
 
-    /// Records a member's claim that this node was removed. That member may itself be the one that was
-    /// removed, or belong to a recovered cluster while this one keeps running, so the claim counts only while
-    /// this node has no leader.
-    pub fn record_peer_claim(&self, has_leader: bool) {
-        if !has_leader {
-            self.disowned_since.lock().unwrap().get_or_insert_with(Instant::now);
-        }
+    /// Records a claim. `recovered` is the claimant, if it is known to be in another cluster.
+    pub fn record_claim(&self, recovered: Option<NodeId>, has_leader: bool, now: Instant) {
+        let mut claims = self.claims.lock().unwrap();
+        let earlier = claims.filter(|claims| now - claims.last < CLAIM_LIFE);
+        *claims = (!has_leader).then(|| Claims {
+            first: earlier.map_or(now, |earlier| earlier.first),
+            last: now,
+            recovered: recovered.or(earlier.and_then(|earlier| earlier.recovered)),
+        });
     }
 
-    /// Returns whether this node was removed, according to its own state or to a member's lasting claim.
-    pub fn is_removed(&self, has_leader: impl Fn() -> bool) -> bool {
-        self.is_certain.load(Ordering::Relaxed) || self.is_disowned(has_leader)
+    /// Returns whether this node was removed, according to its own state or to lasting claims.
+    pub fn is_removed(&self, has_leader: impl Fn() -> bool, now: impl Fn() -> Instant) -> bool {
+        let mut claims = self.claims.lock().unwrap();
+        claims.take_if(|claims| has_leader() || now() - claims.last >= CLAIM_LIFE);
+        self.is_certain.load(Ordering::Relaxed)
+            || claims.is_some_and(|claims| claims.last - claims.first >= DISOWNED_AFTER)
     }
 
-    /// Returns whether a claim has stood for `DISOWNED_AFTER`. Discards the claim if there is a leader again.
-    fn is_disowned(&self, has_leader: impl Fn() -> bool) -> bool {
-        let mut disowned_since = self.disowned_since.lock().unwrap();
-        if disowned_since.is_some() && has_leader() {
-            *disowned_since = None;
-        }
-        disowned_since.is_some_and(|since| since.elapsed() >= DISOWNED_AFTER)
+    /// Returns the node on which a recovery has removed this one, according to the latest claims.
+    pub fn recovered_node(&self) -> Option<NodeId> {
+        self.claims.lock().unwrap().and_then(|claims| claims.recovered)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claims_count_while_they_are_repeated_and_there_is_no_leader() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let removal = Removal::default();
+        let claim = |seconds: std::ops::RangeInclusive<u64>| {
+            seconds.for_each(|second| removal.record_claim(None, false, at(second)));
+        };
+        let is_removed = |has_leader, second| removal.is_removed(|| has_leader, || at(second));
+
+        claim(0..=4);
+        assert!(!is_removed(false, 4));
+        claim(5..=5);
+        assert!(is_removed(false, 9) && !is_removed(false, 10));
+
+        claim(10..=15);
+        assert!(is_removed(false, 15) && !is_removed(true, 15) && !is_removed(false, 15));
     }
 }

@@ -164,10 +164,10 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
         Err(_) if node.member().is_none() => return ProbeResult::Untrusted,
         Err(refusal) => {
             // This counts only from a proven node; in an open cluster anybody could claim it.
-            if proven_id.is_some()
+            if let Some(peer) = proven_id
                 && details::read(refusal.details()).is_some_and(|detail| detail.reason() == Reason::Removed)
             {
-                node.removal.record_peer_claim(node.has_leader());
+                node.record_removal_claim(peer, false);
             }
             return ProbeResult::NoAnswer;
         }
@@ -182,6 +182,14 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
     match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
         Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
             suspect_split(node, address.clone(), &identity, proven_id.is_some());
+            // A recovered node does not know the members that joined while it lagged. Its address is kept, so
+            // that the stream to it goes on asking.
+            if proven_id.is_some_and(|peer| {
+                node.member().is_some_and(|member| member.engine.status().membership.is_voter(peer))
+            }) {
+                node.record_removal_claim(identity.id, true);
+                return ProbeResult::NoAnswer;
+            }
             ProbeResult::Untrusted
         }
         Some(identity) => ProbeResult::Node(identity, speed),

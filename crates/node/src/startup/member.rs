@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use raft::Config;
-use replica::{Limits, LogLimits, Replica, state};
+use replica::{Input, Limits, LogLimits, Replica, state};
 use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateGenerations};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
@@ -101,6 +101,10 @@ impl MemberParts {
 
         let mut replica = Replica::open(core_config(node), limits(node), image, position)?;
         replica.set_initial_log_bytes(self.log.size_bytes());
+        // In an open cluster, no peer can prove a claim that this node was removed.
+        if node.tls.current().is_some() {
+            replica.handle(Input::AwaitAnswers);
+        }
         let stores = Stores {
             log: self.log,
             generations: self.generations,

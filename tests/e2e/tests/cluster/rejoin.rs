@@ -44,7 +44,8 @@ async fn leave(node: &Node, token: &str, address: String, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn old_boards_join_the_recovered_cluster() {
-    let mut cluster = Cluster::new("rejoin", 3, Discovery::Mdns).closed().await;
+    // The old boards would not survive an election.
+    let mut cluster = Cluster::new("rejoin", 3, Discovery::Mdns).with_slow_timing().closed().await;
     let name = cluster.name().to_owned();
     let lacked = store(&cluster, 0, "lacked", 1);
     cluster.converged().await;
