@@ -113,7 +113,7 @@ pub enum InMemory {
     Allowed,
     /// The node runs, but raises an alert. This is for nodes started by hand, often as a trial in `/tmp`.
     Alert,
-    /// A new node does not start, and an existing one raises an alert. This is for the packaged service.
+    /// The node does not start. This is for the packaged service.
     Refused,
 }
 

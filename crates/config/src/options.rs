@@ -402,8 +402,7 @@ pub static ALLOW_MEMORY: Key = Key {
     packaged: None,
     flag: None,
     doc: "Allow a data directory in memory (tmpfs, or the overlay file system of raspi-config), where a reboot \
-          loses every write. Otherwise that is a critical alert, and rusty-kv.service does not start a new node \
-          there.",
+          loses every write. Otherwise that is a critical alert, and rusty-kv.service does not start.",
 };
 
 pub static LOW_MARK_MIB: Key = Key {

@@ -61,9 +61,7 @@ pub(super) fn open(
     generations: GenerationsFactory,
     accept_damage: bool,
 ) -> Result<Stores, OpenError> {
-    if DataDir::is_new(&config.data_dir) {
-        check_place_for_new_node(config)?;
-    }
+    check_not_in_memory(config)?;
 
     let mut set_aside_count = 0;
     loop {
@@ -78,7 +76,6 @@ pub(super) fn open(
         if set_aside_count == SET_ASIDE_MAX {
             return Err(format!("{reason}. {DAMAGE_ADVICE}").into());
         }
-        check_place_for_new_node(config).map_err(|refusal| format!("{reason}. {refusal}"))?;
 
         set_aside_count += 1;
         let new = NodeId(random()?);
@@ -100,13 +97,13 @@ pub(super) fn open(
     }
 }
 
-/// Refuses to create a node in a directory that is in memory, if the configuration forbids that. An existing
-/// node is not checked: it still serves its data, and can send the alert.
-fn check_place_for_new_node(config: &Config) -> Result<(), String> {
+/// Refuses a directory that is in memory, if the configuration forbids that. The node would acknowledge writes
+/// that the next reboot erases.
+fn check_not_in_memory(config: &Config) -> Result<(), String> {
     if config.storage.in_memory == InMemory::Refused && storage::is_in_memory(&config.data_dir) {
         return Err(format!(
-            "{} is in memory (tmpfs, or an overlay file system), so a reboot would lose all data, and no new node \
-             starts there. Turn the overlay file system off in `sudo raspi-config`, or mount a disk there. If you \
+            "{} is in memory (tmpfs, or an overlay file system), so a reboot would lose every write, and the node \
+             does not start. Turn the overlay file system off in `sudo raspi-config`, or mount a disk there. If you \
              want this, set storage.allow_memory = true",
             config.data_dir.display()
         ));

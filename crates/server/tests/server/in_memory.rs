@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf, process::Command, sync::Arc};
 use alerts::{Condition, Monitor, Severity};
 use config::{HostEnv, InMemory, Request};
 use node::startup::PreparedNode;
-use storage::{DataDir, MemGenerations};
+use storage::MemGenerations;
 
 use crate::cluster::{Cluster, wait_for};
 
@@ -27,7 +27,7 @@ impl Drop for TmpfsDir {
 }
 
 #[tokio::test]
-async fn service_starts_no_new_node_in_memory() {
+async fn service_does_not_start_in_memory() {
     let memory = TmpfsDir::new("service");
     let service: Vec<_> =
         UNIT.lines().filter_map(|line| line.strip_prefix("Environment=")?.split_once('=')).collect();
@@ -42,10 +42,10 @@ async fn service_starts_no_new_node_in_memory() {
     assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"));
     assert!(!memory.0.exists());
     assert_eq!(open("a", &[]).await, Ok(()), "by hand");
-    assert_eq!(open("a", &service).await, Ok(()), "it is no longer new");
-
-    DataDir::condemn(&memory.0.join("a"), "it has lost data").unwrap();
-    assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"), "it would be new again");
+    assert!(
+        open("a", &service).await.unwrap_err().contains("storage.allow_memory"),
+        "although it is not new"
+    );
 
     assert_eq!(
         open("b", &[&service[..], &[("RUSTY_KV_STORAGE_ALLOW_MEMORY", "true")]].concat()).await,

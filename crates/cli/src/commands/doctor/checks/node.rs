@@ -248,9 +248,9 @@ fn describe_role(status: &StatusResponse) -> String {
 fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
     const CHECK: &str = "disk";
     if node.has_data_in_memory() {
-        let advice = "A reboot loses what the node has stored, and the service starts no new node there. Make a \
-                      backup, then turn the overlay file system off, or put the data on a disk. If you want \
-                      this, set storage.allow_memory.";
+        let advice = "A reboot loses what the node stores, so the service does not start. Turn the overlay file \
+                      system off, or put the data on a disk. If you want this, or to make a backup first, \
+                      set storage.allow_memory.";
         let finding =
             Finding::attention(CHECK, "the data directory is in memory", advice, "sudo raspi-config");
         return Some(Finding { condition: Some(Condition::DataInMemory), repeats_alert: true, ..finding });
