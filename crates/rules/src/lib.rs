@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `health` | declares the conditions behind alerts, and their thresholds |
 //! | `floor` | the lowest feature level with which this version works |
+//! | `fences` | keeps the fencing numbers of locks growing after a restore or a recovery |
 //! | `board` | checks a board's clock and power supply |
 //! | `media` | classifies files as pictures or videos |
 //! | `jpeg` | detects truncated JPEGs |
@@ -18,6 +19,7 @@
 
 pub mod board;
 pub mod cli_values;
+pub mod fences;
 pub mod floor;
 pub mod health;
 pub mod jpeg;

@@ -14,6 +14,7 @@ mod member;
 mod node_name;
 mod periodic;
 mod prepared;
+mod recovered_fences;
 mod running;
 mod stores;
 mod survivor;

@@ -19,7 +19,7 @@ use replica::{
 use storage::{BlobHash, DataDir, DatabaseCheck, Examination, RecoveryRequest};
 use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
-use super::{GenerationsFactory, node_name, random};
+use super::{GenerationsFactory, node_name, random, recovered_fences::first_commands};
 use crate::security::credentials::NodeCredentials;
 
 const CREDENTIALS_FILE: &str = "papers.toml";
@@ -155,6 +155,7 @@ impl<'a> Survivor<'a> {
             node_if_lost: node,
             credentials: credentials.as_deref().map(str::as_bytes),
             generations: &*(self.generations)(self.config),
+            first_commands: &|state, log| first_commands(state, log, crate::clock::now().ms),
             after_step: &|| {},
         })?)
     }

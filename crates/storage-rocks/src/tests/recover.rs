@@ -91,6 +91,7 @@ pub(super) fn recover_with(path: &Path, name: &str, id: u8, after_step: &dyn Fn(
         node_if_lost: OTHER,
         credentials: Some(CREDENTIALS),
         generations: &*states(path),
+        first_commands: &|_, _| Ok(Vec::new()),
         after_step,
     })
 }

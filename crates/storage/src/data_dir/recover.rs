@@ -10,7 +10,8 @@
 //!    those that were set aside, take their places;
 //! 5. a database that is behind the log's mark skips to it;
 //! 6. the formation record names the new cluster, with this node as its only voter;
-//! 7. a configuration entry that says the same is appended to the log, in a new term;
+//! 7. a configuration entry that says the same is appended to the log, in a new term, together with the caller's
+//!    first commands;
 //! 8. the anchor names the new cluster and the end of the kept entries;
 //! 9. the plan is removed.
 
@@ -18,6 +19,7 @@ use std::{
     ffi::OsStr,
     fs, mem,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use raft::{Batch, Entry, HardState, LogId, Membership, NodeId, Payload, Term};
@@ -31,7 +33,8 @@ use super::{
     recovery_plan::{Move, RecoveryPlan},
 };
 use crate::{
-    Anchor, AnchorRecord, Error, Formation, LogStore as _, Reserve, SegmentLog, Started, StateGenerations,
+    Anchor, AnchorRecord, Error, Formation, LogStore, Reserve, SegmentLog, Started, StateGenerations,
+    StateStore,
     codec::LogMeta,
     durable,
     generations::{STATE_PREFIX, is_state},
@@ -44,6 +47,10 @@ const CREDENTIALS_TEMP: &str = "papers.recovered";
 /// Entries are copied to a new log in batches of about this size, which bounds the memory.
 const COPY_BATCH_BYTES: usize = 1 << 20;
 
+/// Returns the first commands of a recovered cluster, given its state, if it has one, and its log.
+pub type FirstCommands<'a> =
+    &'a dyn Fn(Option<&dyn StateStore>, &dyn LogStore) -> Result<Vec<Arc<[u8]>>, Error>;
+
 /// The caller's part of a recovery. An interrupted recovery keeps the ids and the credentials that it began with.
 pub struct RecoveryRequest<'a> {
     /// The name of the old cluster, as confirmation.
@@ -55,6 +62,7 @@ pub struct RecoveryRequest<'a> {
     pub credentials: Option<&'a [u8]>,
     /// The states in the data directory itself.
     pub generations: &'a dyn StateGenerations,
+    pub first_commands: FirstCommands<'a>,
     /// Called after each durable step, so that tests can see what an interruption would leave.
     pub after_step: &'a dyn Fn(),
 }
@@ -250,9 +258,13 @@ fn start_new_cluster(
     let hard = HardState { term: Term(plan.term), vote: None };
     let last = image.terms().last_possible_match(image.last.index, Term(plan.term - 1));
     if last == image.last {
-        let entry =
-            Entry { id: LogId::new(hard.term, last.index + 1), payload: Payload::Membership(membership) };
-        log.persist(&[Batch { hard: Some(hard), entries: vec![entry], ..Batch::default() }])?;
+        let state = request.generations.open_to_read(log.generation())?;
+        let commands = (request.first_commands)(state.as_deref(), &log)?;
+        let payloads =
+            [Payload::Membership(membership)].into_iter().chain(commands.into_iter().map(Payload::Command));
+        let entry = |(index, payload)| Entry { id: LogId::new(hard.term, index), payload };
+        let entries = (last.index + 1..).zip(payloads).map(entry).collect();
+        log.persist(&[Batch { hard: Some(hard), entries, ..Batch::default() }])?;
     }
     (request.after_step)();
 
