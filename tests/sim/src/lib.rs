@@ -7,6 +7,7 @@
 //!
 //! - [`formation`]: blank boards that are to form a cluster, in every constellation;
 //! - [`cards`]: clusters on slow and failing cards, and how long their clients wait;
+//! - [`returns`]: boards that return on an old image, or after a recovery;
 //! - [`run`]: a cluster from its formation on, with its clients and operators;
 //! - [`properties`]: the properties that must always hold;
 //! - [`seeds`]: runs a property with many seeds and prints how to replay a failure.
@@ -19,6 +20,7 @@ pub mod log_model;
 #[cfg(feature = "planted")]
 pub mod mutants;
 pub mod properties;
+pub mod returns;
 mod rng;
 pub mod run;
 pub mod runner;

@@ -110,5 +110,10 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::ChangeReportedTwice, found_by: &[Property::Watches] },
     Mutant { bug: Bug::SecondPromise, found_by: &[Property::OneCluster] },
     Mutant { bug: Bug::PromiseNotDurable, found_by: &[Property::OneCluster] },
+    Mutant { bug: Bug::OldCopyVotes, found_by: &[Property::LeaderCompleteness] },
+    Mutant { bug: Bug::StartNotDurable, found_by: &[Property::HonestDisks] },
+    Mutant { bug: Bug::DisownedVotes, found_by: &[Property::OneCluster] },
+    Mutant { bug: Bug::VotesBeforeAnswers, found_by: &[Property::OneCluster] },
+    Mutant { bug: Bug::ClaimStays, found_by: &[Property::Liveness] },
     Mutant { bug: Bug::Canary, found_by: &[Property::Linearizability] },
 ];

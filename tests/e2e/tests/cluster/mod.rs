@@ -22,6 +22,7 @@ mod mdns;
 mod membership;
 mod metrics;
 mod old_peer;
+mod past;
 mod ports;
 mod quick_start;
 mod reads;

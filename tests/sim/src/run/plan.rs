@@ -15,6 +15,7 @@ const SPARES_MAX: u64 = 2;
 const FAULT_PERMILLE: u64 = 380;
 const TOKENS_PERMILLE: u64 = 300;
 const CARDS_PERMILLE: u64 = 250;
+const RETURNS_PERMILLE: u64 = 500;
 const OBJECTS_PERMILLE: u64 = 400;
 const TRANSACTIONS_PERMILLE: u64 = 500;
 const TRASH_PERMILLE: u64 = 400;
@@ -61,6 +62,8 @@ pub struct Plan {
     pub batching_permille: u64,
     /// A scenario with slow cards runs as well.
     pub cards: bool,
+    /// A scenario with boards that return from the past runs as well.
+    pub returns: bool,
     /// Clients store values as HTTP clients do, and copy them.
     pub objects: bool,
     /// Clients make transactions and write keys that expire. Others compete for a lock, or watch the keys.
@@ -131,6 +134,7 @@ impl Plan {
             transactions: rng.chance(TRANSACTIONS_PERMILLE),
             trash: rng.chance(TRASH_PERMILLE),
             old_events: if rng.chance(OLD_LOG_PERMILLE) { rng.between(300, 2_000) } else { 0 },
+            returns: rng.chance(RETURNS_PERMILLE),
         }
     }
 

@@ -185,6 +185,9 @@ impl World {
             self.count_check(Property::Responsiveness);
             cards::Scenario::of_seed(self.plan.seed).map_err(|what| Property::Responsiveness.broken(what))?;
         }
+        if self.plan.returns {
+            crate::returns::run(self.plan.seed)?;
+        }
 
         while self.phase != Phase::Over {
             let (now, event) = self.queue.pop().expect("boards tick for ever");
