@@ -63,6 +63,28 @@ impl MembershipGoal {
     }
 }
 
+/// The best that a learner has shown so far, to tell whether it advances.
+#[derive(Debug, Default)]
+pub struct CatchUp {
+    least_lag: Option<u64>,
+    fetched_files: u64,
+}
+
+impl CatchUp {
+    /// Records the learner's latest state, and returns whether it has advanced.
+    ///
+    /// Applied entries do not count: while cameras upload, they grow even if a file can never be fetched.
+    pub fn has_advanced(&mut self, learner: &MemberView) -> bool {
+        let Some(status) = &learner.status else { return false };
+        let least_lag = learner.lag.into_iter().chain(self.least_lag).min();
+        // The count starts again when the learner restarts.
+        let fetched_files = status.refill.map_or(0, |refill| refill.fetched);
+
+        let before = std::mem::replace(self, CatchUp { least_lag, fetched_files });
+        learner.snapshot_under_way || least_lag != before.least_lag || fetched_files > before.fetched_files
+    }
+}
+
 /// Describes how far a learner has caught up, as in `pi4 catches up (120 entries to go)`.
 pub fn describe_catch_up(learner: &MemberView) -> String {
     let label = &learner.label;
@@ -165,6 +187,22 @@ mod tests {
 
     fn old_half(member: Member) -> Member {
         Member { outgoing_voter: true, ..member }
+    }
+
+    #[test]
+    fn a_learner_advances_by_files_and_by_catching_up_but_not_by_keeping_up() {
+        let mut learner = view(vec![learner(4, LearnerIntent::Promote, 0)]).members.remove(0);
+        let mut catch_up = CatchUp::default();
+        assert!(!catch_up.has_advanced(&learner), "it does not answer");
+
+        let mut advances = |(lag, fetched)| {
+            let refill = Some(Refill { fetched, ..Refill::default() });
+            learner.lag = Some(lag);
+            learner.status = Some(StatusResponse { refill, ..StatusResponse::default() });
+            catch_up.has_advanced(&learner)
+        };
+        assert_eq!([(9, 0), (0, 0), (3, 0), (0, 0)].map(&mut advances), [true, true, false, false]);
+        assert_eq!([(0, 7), (0, 7), (0, 0), (0, 1)].map(&mut advances), [true, false, false, true]);
     }
 
     #[test]

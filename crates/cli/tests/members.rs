@@ -117,7 +117,7 @@ fn a_membership_change_continues_after_the_timeout() {
         user.run(&["--addr", &leader.addr, "--timeout", timeout, "member", "add", "pi4"])
     });
 
-    let (_, stderr) = expect(output, 3);
+    let (_, stderr) = expect(output, 4);
     assert!(stderr.contains("the change continues"), "{stderr}");
     assert_eq!(changes(&leader).len(), 1);
 }

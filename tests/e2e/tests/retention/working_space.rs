@@ -272,7 +272,7 @@ async fn far_smaller_card_joins_only_after_the_advised_command() {
     let [old, new] = site.insert_blank_card(board, FAR_SMALLER_CARD_BYTES).await;
 
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
-    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
+    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 4);
     site.wait_for_alerts("the card is named", |text| text.contains("disk-crowded")).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
 
@@ -359,7 +359,7 @@ async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command()
 
     let [old, new] = site.insert_blank_card(board, 52 * MIB).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
-    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
+    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 4);
     site.wait_for_alerts("the snapshot has failed", |text| text.contains("snapshot-no-space")).await;
     assert_eq!(site.newest_pictures(), site.pictures);
 

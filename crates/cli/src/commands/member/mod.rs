@@ -3,7 +3,7 @@
 //! - If the requested state already holds, the command says so and succeeds, so that scripts can repeat it.
 //!   This does not apply to a name that no node has: a node that is gone is recognised only by its full id.
 //! - A change is accepted first and completed later. Each command waits for the completion, except with
-//!   `--no-wait`. After the deadline the change still continues.
+//!   `--no-wait`. After the deadline the change still continues, so its outcome is unknown.
 
 mod args;
 mod json;
@@ -19,7 +19,7 @@ use crate::{
     connect::connect,
     exit::{Exit, rejected},
     json_output,
-    membership::{ChangeProgress, MembershipGoal, small_disk_advice},
+    membership::{CatchUp, ChangeProgress, MembershipGoal, small_disk_advice},
     operands::node_name::{self, NodeCandidate, find_node, report_unknown_node},
     settings::Settings,
     survey::{POLL_INTERVAL, time_until, wait_for_leader},
@@ -31,7 +31,7 @@ use client::{
 };
 use proto::v1::Reason;
 
-/// How long a command waits without `--timeout`. It is long, because a new member must catch up first.
+/// Without `--timeout`, how long a command waits after the new member has last advanced.
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);
 /// The time within which an accepted change must show in the list of members, which may be slightly stale.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(5);
@@ -245,8 +245,9 @@ struct MembershipChange<'a> {
     /// Whether to wait until the change is complete; false with `--no-wait`.
     waits: bool,
     deadline: Instant,
-    /// The time from the start to `deadline`, for the error message.
-    timeout: Duration,
+    /// Whether progress moves `deadline`; false with `--timeout`.
+    is_patient: bool,
+    started: Instant,
 }
 
 impl<'a> MembershipChange<'a> {
@@ -257,11 +258,21 @@ impl<'a> MembershipChange<'a> {
         console: &'a Console,
         waiting: WaitOptions,
     ) -> Result<MembershipChange<'a>, Error> {
-        let timeout = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let deadline = Instant::now() + timeout;
+        let started = Instant::now();
+        let deadline = started + settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        let is_patient = settings.timeout.is_none();
         let client = connect(settings).await?;
         let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
-        Ok(MembershipChange { verb, client, console, view, waits: !waiting.no_wait, deadline, timeout })
+        Ok(MembershipChange {
+            verb,
+            client,
+            console,
+            view,
+            waits: !waiting.no_wait,
+            deadline,
+            is_patient,
+            started,
+        })
     }
 
     /// All nodes that can be named: those outside the cluster, and those that are members already.
@@ -357,14 +368,21 @@ impl<'a> MembershipChange<'a> {
         let spinner = Spinner::new(self.console);
         let mut unseen_since = None;
         let mut last_fit = Instant::now();
+        let mut catch_up = CatchUp::default();
 
         let label = loop {
             let label = self.label(node_id);
-            let is_past_deadline = Instant::now() >= self.deadline;
+            let polled_at = Instant::now();
             match wait_for_leader(&self.client, self.deadline).await {
                 Ok(view) => self.view = view,
-                Err(error) => return Err(unknown_outcome.unwrap_or(error)),
+                Err(error) => return Err(unknown_outcome.unwrap_or_else(|| unfinished_error(error.message))),
             }
+            if self.is_patient
+                && self.view.member(node_id).is_some_and(|member| catch_up.has_advanced(member))
+            {
+                self.deadline = Instant::now() + DEFAULT_TIMEOUT;
+            }
+            let is_past_deadline = polled_at >= self.deadline;
 
             let progress = match goal.progress(&self.view) {
                 ChangeProgress::Done => break label,
@@ -389,8 +407,10 @@ impl<'a> MembershipChange<'a> {
                 None => last_fit = Instant::now(),
             }
             if is_past_deadline {
-                return Err(unknown_outcome
-                    .unwrap_or_else(|| not_finished_error(&label, state, &progress, self.timeout)));
+                let seconds = self.started.elapsed().as_secs();
+                let message =
+                    format!("timed out after {seconds} s waiting until {label} {state}: {progress}");
+                return Err(unknown_outcome.unwrap_or_else(|| unfinished_error(message)));
             }
 
             spinner.set_message(&progress);
@@ -419,18 +439,17 @@ impl<'a> MembershipChange<'a> {
     }
 }
 
-fn not_finished_error(label: &str, state: &str, progress: &str, timeout: Duration) -> Error {
-    let message =
-        format!("timed out after {} s waiting until {label} {state}: {progress}", timeout.as_secs_f32());
+/// Returns the error for a change that was accepted, and may still complete.
+fn unfinished_error(message: String) -> Error {
     let next = "the change continues: `rusty-kv status` shows its progress, and the same command waits \
          for it again";
-    Error::new(Kind::NotExecuted, message, next)
+    Error::new(Kind::Unknown, message, next)
 }
 
 fn disk_too_small_error(message: String) -> Error {
     let next = "if that board has an SSD, check that it is mounted; the board stays a learner, and the change \
          continues once all files fit";
-    Error::new(Kind::NotExecuted, message, next)
+    Error::new(Kind::Unknown, message, next)
 }
 
 /// Says what to do with the card of the former member `label`. After a loss of data, a new node runs on the same
