@@ -22,7 +22,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "If the boards are in another subnet now, as after a new router, choose an address there: \
              `sudo rusty-kv cluster set --shared-address IP`. Otherwise, \
              `systemctl status rusty-kv-address` on each board says why it does not take the address. If the \
-             service is off: `sudo systemctl enable --now rusty-kv-address`."
+             service is off: `sudo systemctl enable --now rusty-kv-address`. If all boards stand by, another VRRP \
+             router has the same id, so choose another: `sudo rusty-kv cluster set --router-id N`."
         }
         Condition::SettingsForgotten => {
             "Run that command, so that every board follows. If no camera needs a value any more, set it to `off`."

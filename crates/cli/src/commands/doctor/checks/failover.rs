@@ -121,9 +121,10 @@ fn check_holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
                 CHECK,
                 format!("no board that answers holds the shared address {address}"),
                 "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
-             subnet, or another device may have it.",
+             subnet, another device may have it, or another VRRP router may have the same id.",
                 "after a change of the subnet: sudo rusty-kv cluster set --shared-address IP; otherwise, \
-                 on every board: sudo systemctl enable --now rusty-kv-address; sudo journalctl -u rusty-kv-address",
+                 on every board: sudo systemctl enable --now rusty-kv-address; sudo journalctl -u rusty-kv-address; \
+                 if all boards stand by: sudo rusty-kv cluster set --router-id N",
             ).repeating_its_alert().because(AlertMapping::Alert(Condition::AddressUnheld))),
         several => Some(Finding::attention(
             CHECK,
