@@ -108,6 +108,8 @@ pub struct Report {
     pub hash: Option<StateHash>,
     /// The member holds blobs that nothing refers to.
     pub garbage: bool,
+    /// The member cannot open a new connection to its leader.
+    pub cannot_connect: bool,
 }
 
 /// A digest of the state at an index. If it differs between members, one of them has a wrong state.

@@ -38,12 +38,13 @@ pub struct Node {
     pub(crate) memberships: Vec<(Index, Membership)>,
     pub(crate) role: Role,
 
-    /// The free space on this disk. The driver sets this field and the next three, which every `Report`
+    /// The free space on this disk. The driver sets this field and the next four, which every `Report`
     /// repeats.
     pub(crate) disk_space: DiskSpace,
     pub(crate) complete_through: Index,
     pub(crate) hash: Option<StateHash>,
     pub(crate) garbage: bool,
+    pub(crate) unconnectable: Option<NodeId>,
 
     /// Ticks since the start. All times and deadlines are on this clock.
     pub(crate) now: u64,
@@ -164,6 +165,7 @@ impl Node {
             complete_through: 0,
             hash: None,
             garbage: false,
+            unconnectable: None,
             now: 0,
             election_deadline: 0,
             failed_candidacies: 0,
@@ -320,6 +322,11 @@ impl Node {
     /// Sets whether this disk holds blobs that nothing refers to.
     pub fn set_garbage(&mut self, garbage: bool) {
         self.garbage = garbage;
+    }
+
+    /// Sets the leader to which no new connection opens; `None` if there is no such problem.
+    pub fn set_unconnectable(&mut self, leader: Option<NodeId>) {
+        self.unconnectable = leader;
     }
 
     pub fn has_garbage(&self) -> bool {
@@ -567,6 +574,7 @@ impl Node {
             complete_through: self.complete_through,
             hash: self.hash,
             garbage: self.garbage,
+            cannot_connect: self.unconnectable.is_some() && self.unconnectable == self.leader(),
         }
     }
 

@@ -153,6 +153,23 @@ impl Node {
         }
     }
 
+    /// Returns the voters that could take over because nobody can open a new connection to this leader: those
+    /// that are caught up and have space. Empty unless every other voter in contact reports that.
+    pub fn successors_if_unconnectable(&self) -> Vec<NodeId> {
+        let Role::Leader(leader) = &self.role else { return Vec::new() };
+        let in_contact = leader.peers.iter().filter(|(id, peer)| {
+            self.membership().voters.contains(id) && peer.is_active(self.now, self.config.election_max_ticks)
+        });
+        if !in_contact.clone().all(|(_, peer)| peer.report.is_some_and(|report| report.cannot_connect)) {
+            return Vec::new();
+        }
+
+        let is_fit = |peer: &Progress| {
+            peer.match_index >= self.catch_up_index() && peer.disk_space() == DiskSpace::Enough
+        };
+        in_contact.filter(|(_, peer)| is_fit(peer)).map(|(id, _)| *id).collect()
+    }
+
     /// Campaigns without a pre-vote if the current leader asks for it, unless this member may not campaign or
     /// is waiting for its own disk.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, is_current_term: bool) {

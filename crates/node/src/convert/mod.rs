@@ -346,6 +346,7 @@ fn report_to_wire(report: Report) -> wire::Report {
         whole: report.complete_through,
         hash: report.hash.map(state_hash_to_wire),
         garbage: report.garbage,
+        cannot_connect: report.cannot_connect,
     }
 }
 
@@ -358,6 +359,7 @@ fn report_from_wire(report: Option<wire::Report>) -> Result<Report, Malformed> {
         complete_through: report.whole,
         hash: report.hash.map(state_hash_from_wire),
         garbage: report.garbage,
+        cannot_connect: report.cannot_connect,
     })
 }
 

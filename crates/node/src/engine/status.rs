@@ -37,6 +37,8 @@ pub struct EngineStatus {
     /// The latest read round that this member started as leader.
     pub round: u64,
     pub peers: Vec<PeerStatus>,
+    /// See [`Node::successors_if_unconnectable`].
+    pub successors_if_unconnectable: Vec<NodeId>,
 }
 
 /// What a leader knows of one peer.
@@ -86,6 +88,7 @@ impl EngineStatus {
             collect: replica.collect_index(),
             mark: node.mark(),
             round: status.round,
+            successors_if_unconnectable: node.successors_if_unconnectable(),
             peers: status
                 .peers
                 .into_iter()

@@ -3,6 +3,7 @@
 mod backlog;
 mod clones;
 mod dial;
+mod firewall;
 mod http_addresses;
 pub mod lan;
 mod link;
@@ -19,6 +20,7 @@ pub use dial::{
     DIAL_TIMEOUT, DialError, PEER_MESSAGE_MAX_BYTES, PeerConnection, dial, dial_known, dial_link, dial_links,
     dial_services, is_in_contact, leader_connection, race_dials,
 };
+pub use firewall::watch_for_firewall;
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;
 pub use listen::listen;

@@ -32,7 +32,7 @@ use crate::{
         replacement::replace_failed_voters,
     },
     objects::expire_uploads,
-    peers::{Link, watch_for_clones, watch_for_split},
+    peers::{Link, watch_for_clones, watch_for_firewall, watch_for_split},
     retention::{enforce_bucket_rules, run_expiry_clock},
     settings::publish_local_settings,
     snapshots::{SnapshotFetcher, free_old_data_when_short, guard_transfers},
@@ -159,6 +159,7 @@ fn run(
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));
     tokio::spawn(watch_for_split(node.clone()));
+    tokio::spawn(watch_for_firewall(node.clone()));
     tokio::spawn(fetch_missing(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));

@@ -311,7 +311,7 @@ pub fn answered(matched: Index, durable: Index, round: u64) -> Message {
 
 /// The report of a peer in boot 1 that lacks no blob and whose log ends at `end`.
 pub fn report(disk_space: DiskSpace, end: Index) -> Report {
-    Report { boot: 1, end, disk_space, complete_through: end, hash: None, garbage: false }
+    Report { boot: 1, end, disk_space, complete_through: end, ..Report::default() }
 }
 
 pub fn rejected(prev: Index, hint: LogId) -> Message {

@@ -272,6 +272,7 @@ fn every_answer_carries_what_the_member_knows_of_itself() {
         complete_through: 1,
         hash: Some(hash),
         garbage: true,
+        cannot_connect: false,
     };
     for prev in [id(1, 2), id(9, 9)] {
         member.hear(2, 9, heartbeat(prev, 0));

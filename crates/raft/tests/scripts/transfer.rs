@@ -323,3 +323,27 @@ fn transfers_for_space_leave_time_to_delete() {
     assert!(leader.node.is_leader());
     assert!(taken > 900, "{taken} of 1,000");
 }
+
+#[test]
+fn leader_that_no_voter_can_connect_to_names_its_successors() {
+    let mut leader = Member::of(3);
+    let term = leader.lead();
+    let last = leader.last();
+    let hear = |leader: &mut Member, from, disk_space, cannot_connect| {
+        let report = raft::Report { cannot_connect, ..report(disk_space, last) };
+        leader.hear(from, term, Message::Accepted { matched: last, durable: last, round: 0, report });
+        leader.node.successors_if_unconnectable()
+    };
+
+    assert_eq!(hear(&mut leader, 2, DiskSpace::Enough, true), [], "the other voter can connect");
+    assert_eq!(hear(&mut leader, 3, DiskSpace::Low, true), [NodeId(2)]);
+    assert_eq!(hear(&mut leader, 3, DiskSpace::Enough, false), []);
+
+    // The voter that could connect goes silent.
+    for _ in 0..40 {
+        leader.ticks(1);
+        hear(&mut leader, 2, DiskSpace::Enough, true);
+    }
+    assert_eq!(leader.node.successors_if_unconnectable(), [NodeId(2)]);
+    assert!(leader.node.is_leader(), "only the driver knows whether it can connect to that voter");
+}

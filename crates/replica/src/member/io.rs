@@ -64,6 +64,8 @@ pub enum Input {
     /// The answer to a request in `Effects::need_entries`.
     EntriesRead(EntriesRead),
     DiskSpace(DiskSpace),
+    /// The leader to which no new connection opens; `None` if there is no such problem.
+    Unconnectable(Option<NodeId>),
     /// Proposes a command. One that refers to a new blob needs the `acks` of a quorum.
     Write {
         ticket: Ticket,

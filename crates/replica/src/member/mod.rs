@@ -263,6 +263,7 @@ impl Replica {
             Input::Compact { ticket } => self.compact_requests.push(ticket),
             Input::EntriesRead(read) => self.node.entries_read(read),
             Input::DiskSpace(disk_space) => self.node.set_disk_space(disk_space),
+            Input::Unconnectable(leader) => self.node.set_unconnectable(leader),
             Input::Applied(applied) => self.handle_applied(applied),
             Input::Read { ticket } => self.node.read(ticket),
             Input::Write { ticket, command, acks } => match self.write(&command, acks) {

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use e2e::web::Endpoint;
-use e2e::{Cluster, eventually, on_lan, output_text};
+use e2e::{Board, Cluster, eventually, on_lan, output_text};
 use tokio::time::timeout;
 
 #[test]
@@ -23,12 +23,7 @@ fn failing_uploads_name_the_leader() {
 
         // `follower` has led so far, so it has no connection on which to relay writes to the next leader.
         let leader = cluster.followers(follower)[0];
-
-        // The follower's new connections come from ports to which the leader sends nothing.
-        let use_other_ports = || fs::write("/proc/sys/net/ipv4/ip_local_port_range", "62000 65000");
-        lan.boards[follower].network.run(use_other_ports).unwrap();
-        let rules = "rule add from 0.0.0.0/0 ipproto tcp dport 62000-65000 blackhole\n";
-        lan.boards[leader].network.ip(rules).unwrap();
+        block(&lan.boards[follower], &lan.boards[leader]);
 
         // The transfer comes last, or a background write could open that connection ahead of the firewall.
         cluster.cli(&["leader", "transfer", &cluster.nodes[leader].name], 0);
@@ -42,4 +37,31 @@ fn failing_uploads_name_the_leader() {
             eventually(45, "the alert", upload_and_ask, |text| text.contains("uploads-failing")).await;
         assert!(alerts.contains(&format!("firewall of {}", cluster.nodes[leader].name)), "{alerts}");
     });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn leader_that_nobody_can_connect_to_hands_over() {
+    on_lan(3, async |lan| {
+        lan.boards.iter().for_each(|board| board.disable_ipv6());
+        let mut cluster = Cluster::on_lan("lan-firewall-leader", &lan.boards);
+        cluster.close(3).await;
+        cluster.converged().await;
+
+        let leader = cluster.settled().await;
+        cluster
+            .followers(leader)
+            .into_iter()
+            .for_each(|follower| block(&lan.boards[follower], &lan.boards[leader]));
+        cluster.nodes[leader].logged("cannot connect to this one", 90).await;
+        eventually(30, "another board leads", async || cluster.settled().await, |now| *now != leader).await;
+    });
+}
+
+/// Drops the new connections from one board to another: they come from ports to which that sends nothing.
+fn block(from: &Board, to: &Board) {
+    from.network.run(|| fs::write("/proc/sys/net/ipv4/ip_local_port_range", "62000 65000")).unwrap();
+    to.network
+        .ip(&format!("rule add to {} ipproto tcp dport 62000-65000 blackhole\n", from.address))
+        .unwrap();
 }

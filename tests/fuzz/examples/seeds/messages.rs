@@ -18,6 +18,7 @@ pub fn messages() {
         whole: 9,
         hash: Some(wire::StateHash { index: 8, digest: 1 }),
         garbage: true,
+        cannot_connect: false,
     });
     let read = Some(wire::ReadId { node: 2, boot: 5, counter: 1 });
     let append = kind::Append {

@@ -430,6 +430,7 @@ fn report(index: Index, script: &mut Script<'_>) -> Report {
         complete_through: script.near(index),
         hash: script.flag().then(|| hash(index, script)),
         garbage: script.flag(),
+        cannot_connect: false,
     }
 }
 

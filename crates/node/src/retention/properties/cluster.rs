@@ -196,6 +196,7 @@ impl<S: Store> Cluster<S> {
         EngineStatus {
             membership,
             peers,
+            successors_if_unconnectable: Vec::new(),
             refusing: members[self.leader_index].as_ref().unwrap().leader_refuses_data,
             collect: Some(self.collect_index),
             id: NodeId(0),
