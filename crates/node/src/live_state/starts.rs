@@ -38,6 +38,5 @@ impl Starts {
 impl Drop for WitnessedStream {
     fn drop(&mut self) {
         self.starts.witness.lock().unwrap().close(self.id);
-        self.starts.changed.notify_one();
     }
 }
