@@ -142,13 +142,17 @@ impl View<'_> {
         if self.principal.may(Access::Change, b"") {
             return Ok(false);
         }
-        let is_own = self.principal.is_actor(&entry.by)
-            && match state::whereabouts(self.state, entry)? {
-                Whereabouts::LiveAt(key) => self.principal.may(Access::Read, &key),
-                Whereabouts::DeletedBy(actor) => self.principal.is_actor(&actor),
-                Whereabouts::Unknown => false,
-            };
-        Ok(!is_own)
+        if !self.principal.is_actor(&entry.by) {
+            return Ok(true);
+        }
+
+        // An S3 client renames by a copy and a deletion, which only the same blob connects.
+        let newest = state::newest_entry_with_blob(self.state, entry)?;
+        Ok(match state::whereabouts(self.state, newest.as_ref().unwrap_or(entry))? {
+            Whereabouts::LiveAt(key) => !self.principal.may(Access::Read, &key),
+            Whereabouts::DeletedBy(actor) => !self.principal.is_actor(&actor),
+            Whereabouts::Unknown => true,
+        })
     }
 
     /// Describes an entry for the principal. The caller must have checked that the principal may read its

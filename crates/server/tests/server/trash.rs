@@ -131,6 +131,20 @@ async fn restricted_key_gets_only_what_it_has_deleted_itself() {
 }
 
 #[tokio::test]
+async fn rename_by_copy_and_deletion_does_not_undo_hiding() {
+    const OLD: &str = "photos/family/1.jpg";
+    const NEW: &str = "photos/family/2.jpg";
+    let (cluster, at) = cluster_with(&[OLD]).await;
+    let family = || with_key(&cluster, at, AccessRole::Write, "photos/family/");
+    cluster.write(at, NEW, &contents(OLD)).await.unwrap();
+    delete(family, OLD).await;
+    assert!(!entries(family).await.unwrap()[0].is_withheld);
+
+    delete(|| cluster.admin(at), NEW).await;
+    assert!(entries(family).await.unwrap()[0].is_withheld);
+}
+
+#[tokio::test]
 async fn deleted_bucket_gets_back_the_rules_that_spare_its_files() {
     let (cluster, at) = cluster_with(&["photos/a"]).await;
     let admin = || cluster.admin(at);

@@ -13,7 +13,7 @@ use crate::{
         Head, Record, bucket_of, buckets, end_of_prefix,
         formats::Versioned,
         head,
-        layout::{TRASH_ENTRIES, TRASH_LISTS},
+        layout::{TRASH_ENTRIES, TRASH_LISTS, TRASH_REFERENCES},
         moves::InheritedAge,
         record::RecordHeader,
         separate_values,
@@ -172,6 +172,21 @@ pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereab
         trashed = next.map(|next| (next.id, next.departure, next.by));
     }
     Ok(Whereabouts::Unknown)
+}
+
+/// Returns the newest entry, in any trash, that has the same blob as `entry`. `None` if that has no blob of its own.
+pub fn newest_entry_with_blob(
+    store: &dyn StateStore,
+    entry: &TrashEntry,
+) -> Result<Option<TrashEntry>, Error> {
+    let Some(hash) = entry.header()?.own_blob() else { return Ok(None) };
+    let start = [&[TRASH_REFERENCES], &hash[..]].concat();
+    let prefix_bytes = start.len();
+    let scan = Scan { end: end_of_prefix(&start), start, max_items: 1, max_bytes: usize::MAX };
+    let Some((reference, _)) = store.scan_reverse(&scan)?.pop() else { return Ok(None) };
+
+    let (id, key) = reference[prefix_bytes..].split_first_chunk().ok_or(Malformed("blob reference"))?;
+    entry_of(store, key, u64::from_be_bytes(*id))
 }
 
 /// The key that has the bytes of this entry now: its own, or one to which they were moved or restored.
