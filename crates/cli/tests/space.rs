@@ -211,7 +211,7 @@ fn dry_run_names_a_file_that_is_withheld() {
     card.set_entries([entry("cams/1.jpg", 1), TrashEntry { withheld: true, ..entry("cams/2.jpg", 1) }]);
     assert_says(
         &card.run("trash restore cams/ --dry-run", 0),
-        &["cannot restore cams/2.jpg: somebody else", "would restore 1 file"],
+        &["cannot restore cams/2.jpg: somebody else", "would restore 1 file", "use a login without"],
     );
 }
 

@@ -56,6 +56,8 @@ struct TrashRestoreTally {
     renamed: u64,
     unchanged: u64,
     failed: u64,
+    /// How many of the failed files are withheld from this login.
+    withheld: u64,
     gaps: VersionGaps,
 }
 
@@ -119,15 +121,16 @@ impl TrashRestoreTally {
         }
 
         let files = counted(self.failed, "file");
+        let remedy = if self.withheld == self.failed {
+            "use a login without a prefix".into()
+        } else {
+            format!("if the bucket is full, {RAISE_MAX_HINT}")
+        };
         if is_dry_run {
-            console.warn(&format!(
-                "rusty-kv: warning: {files} would not be restored\n  if the bucket is full, {RAISE_MAX_HINT}"
-            ));
+            console.warn(&format!("rusty-kv: warning: {files} would not be restored\n  {remedy}"));
             return Ok(Exit::Done);
         }
-        let next = format!(
-            "each one's reason is above; if the bucket is full, {RAISE_MAX_HINT}, and run this again"
-        );
+        let next = format!("each one's reason is above; {remedy}, and run this again");
         Err(Error::new(Kind::Rejected, format!("{files} could not be restored"), next))
     }
 }
@@ -275,6 +278,7 @@ impl<'a> TrashRestorer<'a> {
 
         let result = if !outcome.failure.is_empty() {
             self.tally.failed += 1;
+            self.tally.withheld += u64::from(entry.withheld);
             self.spinner.print_above(|| {
                 console.warn(&format!("rusty-kv: cannot restore {key}: {}", outcome.failure))
             });
