@@ -11,6 +11,8 @@ const MP4_BOXES: [&[u8]; 12] = [
     b"ftyp", b"moov", b"mdat", b"moof", b"mfra", b"sidx", b"styp", b"meta", b"uuid", b"free", b"skip",
     b"wide",
 ];
+/// The boxes that describe the data in `mdat`: of a video, of a fragment, and of a HEIF picture.
+const INDEX_BOXES: [&[u8]; 3] = [b"moov", b"moof", b"meta"];
 /// The header of a box: its length and its type.
 const BOX_HEADER_BYTES: usize = 8;
 /// The header of a box whose length is 1, and is followed by a length of 64 bits.
@@ -29,6 +31,10 @@ pub struct LengthCheck {
     remaining_bytes: u64,
     /// Whether the current part has a type that belongs to the format.
     is_known_part: bool,
+    /// Whether an `mdat` box has begun.
+    has_data: bool,
+    /// Whether one of the [`INDEX_BOXES`] has begun.
+    has_index: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,10 +66,12 @@ impl LengthCheck {
         }
     }
 
-    /// Returns whether the bytes so far end within a part whose length the video has stated.
+    /// Returns whether the bytes so far end within a part whose length the video has stated, or before the index
+    /// without which an MP4 does not play.
     pub fn is_short(&self) -> bool {
         match self.format {
             Format::Undecided | Format::Unstated => false,
+            Format::Mp4 if self.has_data && !self.has_index => true,
             _ if self.remaining_bytes > 0 => self.is_known_part,
             Format::Mp4 => self.has_known_box_type(),
             Format::Avi => self.header.starts_with(b"RIFF"),
@@ -93,6 +101,9 @@ impl LengthCheck {
             None => self.format = Format::Unstated,
         }
         self.is_known_part = self.format == Format::Avi || self.has_known_box_type();
+        let kind = &self.header[4..BOX_HEADER_BYTES];
+        self.has_data |= kind == b"mdat";
+        self.has_index |= INDEX_BOXES.contains(&kind);
         self.header.clear();
     }
 
@@ -153,8 +164,8 @@ mod tests {
     fn a_video_that_ends_within_a_part_is_short() {
         let large = [&b"\0\0\0\x01mdat"[..], &36_u64.to_be_bytes(), &BODY].concat();
         for parts in [
-            vec![boxed(28, b"ftyp"), boxed(28, b"mdat"), boxed(28, b"moov")],
-            vec![boxed(28, b"ftyp"), large, boxed(28, b"moof")],
+            vec![boxed(28, b"ftyp"), boxed(28, b"moov"), boxed(28, b"mdat")],
+            vec![boxed(28, b"ftyp"), boxed(28, b"moof"), large],
             vec![riff(24, b"AVI "), riff(24, b"AVIX")],
         ] {
             let mut file = Vec::new();
@@ -167,6 +178,12 @@ mod tests {
             }
         }
         assert!(is_short(&[boxed(28, b"ftyp"), boxed(28, b"beam"), boxed(29, b"mdat")].concat()));
+    }
+
+    #[test]
+    fn an_mp4_that_ends_before_its_index_is_short() {
+        let file = [boxed(28, b"ftyp"), boxed(28, b"mdat"), boxed(28, b"moov")].concat();
+        assert!((2 * 28..3 * 28).all(|length| is_short(&file[..length])) && !is_short(&file));
     }
 
     #[test]

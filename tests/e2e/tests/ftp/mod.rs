@@ -31,7 +31,7 @@ pub fn picture(seed: u64, bytes: u64) -> Vec<u8> {
 /// Noise in an MP4 box that states its length.
 fn video(seed: u64, bytes: u64) -> Vec<u8> {
     let length = (bytes as u32 + 8).to_be_bytes();
-    [&b"\0\0\0\x08ftyp"[..], &length, b"mdat", &Noise::new(seed, bytes).into_bytes()].concat()
+    [&b"\0\0\0\x08ftyp\0\0\0\x08moov"[..], &length, b"mdat", &Noise::new(seed, bytes).into_bytes()].concat()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
