@@ -640,6 +640,10 @@ fn status_asks_every_member_and_shows_those_that_are_gone() {
     expect(user.run(&["--addr", &follower.addr, "wait", "--healthy"]), 0);
     expect(user.run(&["--addr", &follower.addr, "wait", "--ready"]), 0);
 
+    leader.state.identity.lock().unwrap().members[0].outgoing_voter = true;
+    let joint = user.run(&["--addr", &follower.addr, "wait", "--healthy", "--timeout", "1s"]);
+    expect(joint, 3);
+
     leader.state.identity.lock().unwrap().set_role(Role::Candidate);
     expect(user.run(&["--addr", &follower.addr, "status", "--check"]), 11);
     expect(user.run(&["--addr", &follower.addr, "wait", "--healthy", "--timeout", "1s"]), 3);

@@ -158,7 +158,10 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
             return Err(no_answer_error);
         }
 
-        let why = match ClusterView::of(&survey).verdict {
+        let view = ClusterView::of(&survey);
+        let why = match view.verdict {
+            // The old voters need a quorum too, so stopping one board could still stop the cluster.
+            Verdict::Healthy { .. } if view.is_joint() => "the voters are still being changed".into(),
             Verdict::Healthy { .. } => return Ok(()),
             Verdict::Unavailable { .. } if survey.answers.is_empty() => no_answer_error.message,
             Verdict::Degraded { why, .. } | Verdict::Unavailable { why } => why.join("; "),
