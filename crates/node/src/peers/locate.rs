@@ -161,7 +161,7 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
             answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
         }
         // A node that belongs to no cluster connects without TLS, and a closed cluster refuses that.
-        Err(_) if node.member().is_none() => return ProbeResult::Untrusted,
+        Err(_) if proven_id.is_none() && node.member().is_none() => return ProbeResult::Untrusted,
         Err(refusal) => {
             // This counts only from a proven node; in an open cluster anybody could claim it.
             if let Some(peer) = proven_id
