@@ -500,7 +500,7 @@ fn release_backups(
             }
         }
         if !is_released {
-            let message = format!("there is no protected backup {number}");
+            let message = format!("there is no protected backup {number}, and no archived one");
             return Err(Error::new(
                 Kind::Usage,
                 message,

@@ -13,7 +13,7 @@
 //! - so is one whose successor has [lost much of a folder](super::loss), if that is the folder's oldest loss.
 //!   Its largest and its newest loss protect a backup until another one takes that place. So a folder that
 //!   changes every day does not fill the disk, and a trifle does not use up its protection;
-//! - some expired backups are [archived](archive) instead of deleted;
+//! - some expired backups are archived instead of deleted, as `archive` explains;
 //! - backups of other clusters never expire: one of them may be all that is left of its cluster.
 
 mod archive;
