@@ -73,7 +73,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Replace its card, unless you restored it from an image, and keep the old one until the cluster is \
              healthy. The board returns as a new node. In a closed cluster, run `sudo rusty-kv token new` on a \
              member, and the command that it prints on that board. Then find NEW in `sudo rusty-kv member list`, \
-             and run `sudo rusty-kv member replace {old} NEW`."
+             and run `sudo rusty-kv member replace {old} NEW`. If no majority is left, follow \"A restored image\" in \
+             recovery.md instead."
         ),
         Condition::DiskFull | Condition::DiskNearlyFull => {
             "Delete files, or limit a bucket with `sudo rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \

@@ -298,7 +298,12 @@ impl Node {
     pub(crate) fn record_removal_claim(&self, by: NodeId, is_recovered: bool) {
         let Some(member) = self.member() else { return };
         member.engine.inbox().complete([replica::Input::Disowned(by)]);
+
+        let was_removed = self.is_removed();
         self.removal.record_claim(is_recovered.then_some(by), self.has_leader(), Instant::now());
+        if !was_removed && self.is_removed() {
+            log::warn!(peer:% = by; "{}", self.removed_message());
+        }
     }
 
     /// Whether this node leads or knows a leader.
@@ -375,7 +380,8 @@ impl Node {
 
         let name = self.book.name_of(recovered).unwrap_or_else(|| recovered.to_string());
         format!(
-            "{removed}. The cluster was recovered on {name}; to go on with the old boards instead, switch {name} off"
+            "{removed}. The cluster was recovered on {name}, and may lack files that `sudo rusty-kv backup --stale DIR` \
+             saves here. To go on with the old boards instead, switch {name} off"
         )
     }
 

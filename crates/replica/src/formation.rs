@@ -248,10 +248,11 @@ impl Formation {
             return self.advice_without_plan(seen);
         }
 
-        "pending: this board has lost what a node held here or has left its cluster, and a new cluster would be an \
-         empty one; start the other boards of the old one. If one of them was recovered, join that one. If there \
-         are none, or all have forgotten, stop this node and run `sudo rusty-kv cluster recover --accept-loss`; see \
-         \"The only board is damaged\" or \"All boards lost data at once\" in docs/recovery.md"
+        "pending: this board has lost what a node held here, was an old copy, or has left its cluster, and a new \
+         cluster would be an empty one; start the other boards of the old one. If they serve, or one was recovered, \
+         run `sudo rusty-kv token new` there, and the command that it prints here. If there are none, or all have \
+         forgotten, stop this node and run `sudo rusty-kv cluster recover --accept-loss`; see \"A disk that lost \
+         data\" in docs/recovery.md"
             .into()
     }
 

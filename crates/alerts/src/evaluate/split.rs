@@ -63,9 +63,15 @@ fn describe(facts: &ClusterFacts) -> String {
              one that stays, and let the other's boards join it"
         );
     };
+    // Once other boards have joined the recovered one, the owner has chosen.
+    let way_back = if recovered.contains(',') {
+        String::new()
+    } else {
+        format!(". To keep the old cluster instead, switch {recovered} off")
+    };
     format!(
         "since a recovery, two clusters store separately; the old boards ({old}) must join the recovered \
-         cluster ({recovered}). To keep the old cluster instead, switch {recovered} off"
+         cluster ({recovered}){way_back}"
     )
 }
 

@@ -39,6 +39,8 @@ fn both_sides_tell_the_old_boards_to_join() {
     old.unplug(3, None);
     old.of(2).split_boards = vec![board(3, Side::Recovered, true), board(4, Side::Unspecified, true)];
     assert_says(&old, "(pi1, pi2) must join the recovered cluster (pi3 at host:3, pi4 at host:4)");
+    old.of(2).split_boards.pop();
+    assert_says(&old, "To keep the old cluster instead, switch pi3 at host:3 off");
 }
 
 #[test]
