@@ -8,8 +8,6 @@
 //! - a member that leads, or hears a leader, never abstains;
 //! - a claim is not stored, and ends by itself. The owner keeps the old cluster by switching the claimant off.
 
-use std::collections::BTreeSet;
-
 use crate::{
     Node, NodeId,
     planted::{Bug, is_planted},
@@ -18,42 +16,26 @@ use crate::{
 /// How long a claim that this member was removed counts after its last repetition.
 pub const DISOWNED_S: u64 = 5;
 
-#[derive(Clone, Debug, Default)]
-pub struct Abstention {
-    /// The tick at which the latest claim ends.
-    disowned_until: u64,
-    /// The voters that have not answered since the start.
-    unanswered: BTreeSet<NodeId>,
-}
-
-impl Abstention {
-    pub fn record_answer(&mut self, from: NodeId) {
-        self.unanswered.remove(&from);
-    }
-}
-
 impl Node {
     /// Makes a member that has just started abstain until each voter has accepted a connection or disowned it,
     /// but for no longer than the shortest election timeout.
     pub fn await_answers(&mut self) {
         if !is_planted(Bug::VotesBeforeAnswers) {
-            self.abstention.unanswered = self.other_voters().into_iter().collect();
+            self.unanswered = self.other_voters().into_iter().collect();
         }
     }
 
     /// Reports that `by`, which has proven its id, says that this member was removed.
     pub fn disowned(&mut self, by: NodeId) {
-        self.abstention.record_answer(by);
+        self.unanswered.remove(&by);
         if self.membership().is_voter(by) && !is_planted(Bug::DisownedVotes) {
             let ticks = DISOWNED_S * self.config.ticks_per_second;
-            self.abstention.disowned_until =
-                if is_planted(Bug::ClaimStays) { u64::MAX } else { self.now + ticks };
+            self.disowned_until = if is_planted(Bug::ClaimStays) { u64::MAX } else { self.now + ticks };
         }
     }
 
     pub(crate) fn abstains(&self) -> bool {
-        let Abstention { disowned_until, unanswered } = &self.abstention;
-        let awaits_answers = !unanswered.is_empty() && self.now < self.config.election_min_ticks;
-        (awaits_answers || self.now < *disowned_until) && !self.hears_leader()
+        let awaits_answers = !self.unanswered.is_empty() && self.now < self.config.election_min_ticks;
+        (awaits_answers || self.now < self.disowned_until) && !self.hears_leader()
     }
 }

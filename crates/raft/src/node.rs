@@ -1,12 +1,14 @@
 //! One member's core: its state, its inputs and its output. Elections, following and leading are in separate
 //! files.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{
     Batch, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output,
     Payload, ReadDone, ReadId, Refusal, Report, RoleName, Seq, StateHash, Term, Terms,
-    abstention::Abstention,
     durable::Durable,
     log::Log,
     message::Append,
@@ -59,7 +61,10 @@ pub struct Node {
     pub(crate) stalled_seq: Option<Seq>,
     /// The batch that contains a vote just given: the election timer restarts once it is durable.
     pub(crate) vote_seq: Option<Seq>,
-    pub(crate) abstention: Abstention,
+    /// The tick at which the latest claim ends that this member was removed.
+    pub(crate) disowned_until: u64,
+    /// The voters whose first answer since the start is awaited.
+    pub(crate) unanswered: BTreeSet<NodeId>,
     pub(crate) rng: Rng,
 
     /// The counter of the latest `ReadId`.
@@ -173,7 +178,8 @@ impl Node {
             slow_disk_transfer_at: None,
             stalled_seq: None,
             vote_seq: None,
-            abstention: Abstention::default(),
+            disowned_until: 0,
+            unanswered: BTreeSet::new(),
             read_counter: 0,
             pending: Batch::default(),
             next_seq: Seq(1),
