@@ -177,7 +177,7 @@ fn dry_run_foresees_the_size_of_the_bucket() {
 
     assert_says(
         &card.run("trash restore cams/ --dry-run", 0),
-        &["would restore 70 files", "30 files would not fit", "--max"],
+        &["would restore 70 files", "30 files would not be restored", "--max"],
     );
     assert_says(
         &card.run("trash restore cams/ --dry-run --since 2h --overwrite", 0),
