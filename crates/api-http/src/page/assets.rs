@@ -89,7 +89,7 @@ pub fn respond<B>(request: &Request<B>) -> Option<Response<Body>> {
 }
 
 /// Whether the client asks for HTML, as a browser does when it opens a URL. Other programs accept any type.
-fn wants_page(headers: &HeaderMap) -> bool {
+pub fn wants_page(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
 }
