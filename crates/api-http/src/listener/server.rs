@@ -233,8 +233,8 @@ impl HttpServer {
             return Ok(response);
         }
         if is_read && path.starts_with(page::SHARED) {
-            let keyring = self.keyring(client).await?;
-            return page::shared(&self.s3, &self.page.thumbnails, &self.store, &keyring, request).await;
+            let keyring = self.keyring(client).await;
+            return page::shared(&self.s3, &self.page.thumbnails, &self.store, keyring, request).await;
         }
         if is_read && path == ROOT_CERTIFICATE {
             return self.root_certificate().await;

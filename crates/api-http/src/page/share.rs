@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use hyper::{
     Request, Response, StatusCode, Uri,
-    header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue},
+    header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue},
 };
 use node::web_access::authority;
 use s3s::{Body, S3Error, s3_error, service::S3Service};
@@ -24,6 +24,7 @@ use store::{
 use thumbnails::Size;
 
 use super::{
+    assets::wants_page,
     error::{ErrorCode, PageError, busy},
     json::json,
     params::Params,
@@ -39,6 +40,8 @@ use crate::{
 /// The path prefix of all shared links.
 pub const SHARED: &str = "/-/shared/";
 const VALID_MAX_S: u64 = 7 * 86_400;
+/// The page for a link that gives no file, with the placeholders `{heading}` and `{reason}`.
+const DEAD_LINK_HTML: &str = include_str!("dead-link.html");
 
 /// What a link gives of its file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -142,8 +145,23 @@ pub async fn create(
     Ok(json(&NewLink { token: link.token(key, form), until_s }))
 }
 
-/// Verifies a link, and answers its GET or HEAD with the rights of the access key that signed it.
+/// Answers the GET or HEAD of a link. A browser gets any failure as a page, including that of `keyring`.
 pub async fn open(
+    s3: &S3Service,
+    thumbnails: &Arc<Thumbnails>,
+    store: &Store,
+    keyring: Result<Keyring, S3Error>,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, S3Error> {
+    let is_browser = wants_page(request.headers());
+    match async { serve(s3, thumbnails, store, &keyring?, request).await }.await {
+        Err(error) if is_browser => Ok(dead_link_page(&error)),
+        result => result,
+    }
+}
+
+/// Verifies a link, and serves its file with the rights of the access key that signed it.
+async fn serve(
     s3: &S3Service,
     thumbnails: &Arc<Thumbnails>,
     store: &Store,
@@ -198,6 +216,24 @@ async fn rendition(
     let mut response = Response::new(Body::from(jpeg));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("image/jpeg"));
     Ok(response)
+}
+
+/// Explains a failure to the recipient of a link, who may never have seen the web page.
+fn dead_link_page(error: &S3Error) -> Response<Body> {
+    let status = error.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let heading =
+        if status.is_client_error() { "This link no longer works" } else { "This file is not available now" };
+    let reason = error.message().unwrap_or("try again later").replace('&', "&amp;").replace('<', "&lt;");
+
+    let html = DEAD_LINK_HTML.replace("{heading}", heading).replace("{reason}", &reason);
+    let mut response = Response::new(Body::from(html));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+    let policy = "sandbox; default-src 'none'; style-src 'unsafe-inline'";
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
 fn gone() -> S3Error {
