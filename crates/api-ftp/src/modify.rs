@@ -85,7 +85,7 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
 
     // A destination that has the same bytes needs no write. Only an own source is removed.
     let meta = match duplicate {
-        Some(meta) if sent.is_own => remove_source(&store, &source).await.map(|()| meta)?,
+        Some(meta) if sent.is_own => remove_source(&store, &source, key.clone()).await.map(|()| meta)?,
         Some(meta) => meta,
         None if sent.is_own => move_file(&store, &source, key.clone(), Condition::Absent).await?,
         None => {
@@ -108,16 +108,17 @@ async fn move_file(store: &Handle, source: &Object, to: Key, condition: Conditio
     // Clone the handle before the write, so that the delete needs no second read barrier. If that timed out,
     // both names would remain.
     let delete_handle = store.clone();
-    let (meta, is_moved) = store.copy_to_move(source, to, condition, metadata).await?;
+    let (meta, is_moved) = store.copy_to_move(source, to.clone(), condition, metadata).await?;
     if !is_moved {
-        remove_source(&delete_handle, source).await?;
+        remove_source(&delete_handle, source, to).await?;
     }
     Ok(meta)
 }
 
-/// Deletes the old key of a renamed file.
-async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
-    match store.delete(source.key.clone(), Condition::Revision(source.record.modified)).await {
+/// Deletes the old key of a file that `to` has a copy of.
+async fn remove_source(store: &Handle, source: &Object, to: Key) -> store::Result<()> {
+    match store.delete_moved(source.key.clone(), Condition::Revision(source.record.modified), Some(to)).await
+    {
         // A new file that somebody has written under the old name meanwhile stays.
         Ok(_) | Err(Error::ConditionFalse(_) | Error::NotFound | Error::NoBucket(_)) => Ok(()),
         Err(error) => Err(error),

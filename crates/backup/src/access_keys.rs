@@ -4,6 +4,7 @@ use proto::v1::{self, RestoreResult};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    logouts::Logouts,
     record::{bytes_of, text_of},
     table::{RecordTable, RestoreTarget, TableRecord},
 };
@@ -27,6 +28,8 @@ pub struct AccessKey {
     pub made_ms: u64,
     /// Whether `made_ms` comes from a synchronized clock.
     pub clock_certain: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    logouts: Option<Logouts>,
 }
 
 impl AccessKey {
@@ -49,7 +52,8 @@ impl AccessKey {
             allow_http: self.allow_http,
             created: Some(v1::WallTime { ms: self.made_ms, certain: self.clock_certain }),
         };
-        v1::SecretAccessKey { key: Some(key), secret: self.secret.clone() }
+        let logouts = self.logouts.as_ref().map(Logouts::to_wire);
+        v1::SecretAccessKey { key: Some(key), secret: self.secret.clone(), logouts }
     }
 }
 
@@ -76,6 +80,7 @@ impl TableRecord for AccessKey {
                 allow_http: key.allow_http,
                 made_ms: created.ms,
                 clock_certain: created.certain,
+                logouts: known.logouts.as_ref().map(Logouts::from_wire),
             }
         };
 
@@ -86,11 +91,13 @@ impl TableRecord for AccessKey {
         self.id.clone()
     }
 
-    /// Takes each key's secret from the newer backup, so that a restore on new boards undoes no rotation.
+    /// Takes each key's secret and logouts from the newer backup, so that a restore on new boards undoes no
+    /// rotation and no logout.
     fn update(records: &mut Vec<AccessKey>, newer: &[AccessKey]) {
         for key in records {
             if let Some(newer) = newer.iter().find(|newer| newer.id == key.id) {
                 key.secret.clone_from(&newer.secret);
+                key.logouts.clone_from(&newer.logouts);
             }
         }
     }

@@ -38,6 +38,7 @@ pub mod faults;
 pub mod fence;
 pub mod history;
 pub mod logins;
+mod logouts;
 pub mod loss;
 pub mod manifest;
 pub mod policy_file;

@@ -274,7 +274,9 @@ mod tests {
             allow_http: true,
             created,
         };
-        let secret = v1::SecretAccessKey { key: Some(key), secret: "s".into() };
+        let logout = v1::Logout { started_ms: 2, random: u64::MAX, until_s: 3, at_s: Some(4) };
+        let logouts = Some(v1::Logouts { ended_before_ms: 1, recent: vec![logout] });
+        let secret = v1::SecretAccessKey { key: Some(key), secret: "s".into(), logouts };
         let rules =
             Some(v1::BucketRules { keep_s: 60, max_bytes: 0, when_full: WhenFull::DeleteOldest.into() });
         let bucket = v1::Bucket { name: "cams".into(), rules, ..Default::default() };

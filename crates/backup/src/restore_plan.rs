@@ -204,8 +204,11 @@ mod tests {
         for &(revision, committed, secret) in backups {
             let stale = committed
                 .map(|committed_revision| v1::Staleness { committed_revision, ..Default::default() });
-            let access_keys =
-                vec![SecretAccessKey { key: Some(v1::AccessKey::default()), secret: secret.into() }];
+            let access_keys = vec![SecretAccessKey {
+                key: Some(v1::AccessKey::default()),
+                secret: secret.into(),
+                logouts: None,
+            }];
             let head = FreezeResponse { revision, stale, access_keys, ..Default::default() };
             repository.complete(&Manifest::begin(&head, "own".into(), b"")).unwrap();
         }

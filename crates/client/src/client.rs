@@ -229,9 +229,22 @@ impl Client {
 
     /// Removes a key.
     pub async fn delete(&self, key: &[u8], condition: Option<Condition>) -> Result<Deleted, Error> {
+        self.delete_moved(key, condition, &[]).await
+    }
+
+    /// Like [`Client::delete`], for the source of a move whose value was copied to `moved_to`. The trash notes
+    /// that key, unless it is empty.
+    #[doc(hidden)]
+    pub async fn delete_moved(
+        &self,
+        key: &[u8],
+        condition: Option<Condition>,
+        moved_to: &[u8],
+    ) -> Result<Deleted, Error> {
         check_key(key)?;
         let request = v1::DeleteRequest {
             key: Bytes::copy_from_slice(key),
+            moved_to: Bytes::copy_from_slice(moved_to),
             condition: Condition::to_wire(condition),
             ..Default::default()
         };

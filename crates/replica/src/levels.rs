@@ -73,3 +73,8 @@ pub const PROTECTED_BACKUPS: u32 = 9;
 pub const BACKUP_FINDINGS: u32 = 10;
 
 // Level 11 added no command or record. With it, nodes relay writes over a stream.
+
+/// The state records which browsers have logged out of the web page.
+pub const LOGOUTS: u32 = 12;
+/// A move to another bucket notes its target in the trash entry, which has a third format.
+pub const MOVE_TARGETS: u32 = 12;

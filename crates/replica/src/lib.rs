@@ -43,7 +43,7 @@ pub use state::{
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.
 /// Nodes that announce no level have level 0.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 
 /// The lowest feature level at which this version serves. A log may begin below it, and is replayed by the rules
 /// of its levels; a leader then raises the level before anything else.

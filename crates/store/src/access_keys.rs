@@ -5,10 +5,11 @@ use std::net::IpAddr;
 use node::{
     clock::now,
     requests::{blocking, fate_unknown, patient_read_barrier},
+    web_access::session_token::new_login,
 };
 use replica::{
-    Operation, WallTime,
-    state::{self, AccessChange, AccessKey, Credential, NewSecret, Rotation},
+    Operation, WallTime, levels,
+    state::{self, AccessChange, AccessKey, BrowserLogin, Credential, Logout, Logouts, NewSecret, Rotation},
 };
 use tokio::time::Instant;
 
@@ -59,6 +60,11 @@ impl Store {
 }
 
 impl Keyring {
+    /// Returns whether the keyring may lack a revocation or a logout, because it has passed no read barrier.
+    pub fn may_be_stale(&self) -> bool {
+        !self.has_passed_barrier
+    }
+
     pub async fn all(&self) -> Result<Vec<AccessKey>> {
         let state = self.store.node.state();
         Ok(blocking(move || state::access_keys(&*state)).await?)
@@ -91,6 +97,31 @@ impl Keyring {
     /// [`Keyring::handle`] do so themselves.
     pub fn record_use(&self, key: &AccessKey) {
         self.store.node.uses().record_key(&key.id);
+    }
+
+    /// Returns the id for a browser that logs in with `key` now; `None` below the feature level of logouts,
+    /// where other members could not read a token with an id.
+    pub async fn new_browser_login(&self, key: &AccessKey) -> Result<Option<BrowserLogin>> {
+        let state = self.store.node.state();
+        if blocking(move || state::level(&*state)).await? < levels::LOGOUTS {
+            return Ok(None);
+        }
+        Ok(Some(new_login(&self.logouts(key).await?)?))
+    }
+
+    /// Returns the browser logins of `key` that have ended.
+    pub async fn logouts(&self, key: &AccessKey) -> Result<Logouts> {
+        let state = self.store.node.state();
+        let id = key.id.clone();
+        Ok(blocking(move || state::logouts(&*state, &id)).await?)
+    }
+
+    /// Ends a browser login of `key` at all boards. The caller must have verified the token that names the
+    /// login. Every role may log out, also on full disks.
+    pub async fn log_out(&self, key: AccessKey, logout: Logout) -> Result<()> {
+        let logouts = Logouts { recent: vec![logout], ..Logouts::default() };
+        let change = AccessChange::LogOut { id: key.id.clone(), logouts, now: now() };
+        has_changed(self.handle(key).commit(Operation::Access(change), None).await?).map(drop)
     }
 
     /// Returns whether a bucket exists, without checking permissions. S3 needs this to find out how a request

@@ -6,7 +6,7 @@
 
 use replica::{
     Condition, Key, Metadata, Value,
-    state::{self, Check, Meta, TransactionWrite},
+    state::{self, Meta},
 };
 
 use crate::{
@@ -133,15 +133,7 @@ impl Handle {
         };
 
         if !is_moved {
-            // Delete the source only while the copy still exists. Otherwise two opposite moves of equal files
-            // could delete both.
-            let both_unchanged = vec![
-                (source.key.clone(), Check::Revision(source.record.modified)),
-                (key.clone(), Check::Revision(copy.modified)),
-            ];
-            let outcome =
-                self.transact(both_unchanged, vec![(source.key.clone(), TransactionWrite::Delete)]).await?;
-            outcome.map_err(|_| Error::SourceChanged)?;
+            self.delete_while_copied(source, key.clone(), copy).await?;
         }
         Ok(key)
     }
@@ -169,7 +161,7 @@ impl Handle {
 
     /// Chooses the key for a file with this hash: the candidate that has these bytes already, with its
     /// `Meta`, or else the first free one. Fails with `ConditionFalse` if all candidates are taken.
-    pub(crate) async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
+    pub async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         Box::pin(self.choose_name(name, Suffix::IfNameIsTaken, hash)).await
     }
 

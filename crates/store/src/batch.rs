@@ -2,7 +2,7 @@
 //!
 //! Those calls bypass `Handle`: they check the permissions, and submit the commands to the engine themselves.
 
-use node::security::caller::Caller;
+use node::{Node, security::caller::Caller};
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{Meta, Outcome, bucket_of},
@@ -15,6 +15,7 @@ use crate::{
     media_probe::{with_exif_time, with_mtime},
     principal::Principal,
     truncation,
+    write::delete_operation,
 };
 
 /// Builds the command that stores a small value, with the same headers as `Handle::set_file`.
@@ -33,8 +34,15 @@ pub fn set(
     Command { session, operation, origin: None }
 }
 
-pub fn delete(key: Key, condition: Condition, session: Option<Stamp>) -> Command {
-    Command { session, operation: Operation::Delete { key, condition }, origin: None }
+/// Builds the command that deletes a key, as `Handle::delete_moved` does.
+pub fn delete(
+    node: &Node,
+    key: Key,
+    condition: Condition,
+    moved_to: Option<Key>,
+    session: Option<Stamp>,
+) -> Command {
+    Command { session, operation: delete_operation(node, key, condition, moved_to), origin: None }
 }
 
 /// Converts the outcome of a `set` or `delete` command. A successful delete yields `None`.

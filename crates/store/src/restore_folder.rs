@@ -1,6 +1,7 @@
 //! Restores a folder from the trash in bounded steps, with the same choices as `trash restore`.
 //!
 //! - Each key gets back the last contents that it has lost, and nothing is replaced.
+//! - A key is skipped if those contents were moved to another bucket, and are still there.
 //! - A second run restores nothing twice.
 //! - A file that was moved and then deleted comes back under its last name only. Restoring it hides the
 //!   entries that its moves left behind, so the entries of moves wait for a second pass.
@@ -26,8 +27,19 @@ pub struct RestorePosition {
     /// The key and the id of the last entry that was read.
     key: Vec<u8>,
     id: u64,
-    /// The id of the entry to restore, among the entries of `key` that were read so far.
-    chosen: Option<u64>,
+    /// The choice among the entries of `key` that were read so far.
+    choice: Choice,
+}
+
+/// What a pass does with one key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Choice {
+    #[default]
+    Nothing,
+    /// Restore the entry with this id.
+    Restore(u64),
+    /// Count the key as a file that was moved to another bucket.
+    MovedAway,
 }
 
 /// The result of one step.
@@ -37,14 +49,31 @@ pub struct RestoreStep {
     pub restored: usize,
     /// How many of those files got another name, because their key has other contents.
     pub renamed: usize,
+    /// The number of files that were skipped, because they were moved to another bucket.
+    pub moved: usize,
     /// A reason for each file that stays in the trash.
     pub failures: Vec<&'static str>,
     /// Where to continue; `None` after the last step.
     pub next: Option<RestorePosition>,
 }
 
-/// The id and the key of an entry to restore.
-type ChosenEntry = (u64, Vec<u8>);
+/// The keys whose choice has become final in one step.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Chosen {
+    /// The id and the key of each entry to restore.
+    entries: Vec<(u64, Vec<u8>)>,
+    moved: usize,
+}
+
+impl Chosen {
+    fn add(&mut self, key: Vec<u8>, choice: Choice) {
+        match choice {
+            Choice::Nothing => {}
+            Choice::Restore(id) => self.entries.push((id, key)),
+            Choice::MovedAway => self.moved += 1,
+        }
+    }
+}
 
 impl Handle {
     /// Runs one step of restoring `folder`. Begin with the default position, and repeat with `next` of each
@@ -52,9 +81,9 @@ impl Handle {
     pub async fn restore_folder(&self, folder: String, from: RestorePosition) -> Result<RestoreStep> {
         let bucket = bucket_of(folder.as_bytes());
         let (chosen, next) = self.view(move |view| choose_entries(view, &folder, from)).await?;
-        let (ids, keys): (Vec<_>, Vec<_>) = chosen.into_iter().unzip();
+        let (ids, keys): (Vec<_>, Vec<_>) = chosen.entries.into_iter().unzip();
 
-        let mut step = RestoreStep { next, ..RestoreStep::default() };
+        let mut step = RestoreStep { next, moved: chosen.moved, ..RestoreStep::default() };
         for (result, original_key) in self.restore_trashed(&bucket, &ids, false).await?.into_iter().zip(keys)
         {
             match result {
@@ -76,33 +105,37 @@ fn choose_entries(
     view: View<'_>,
     folder: &str,
     mut position: RestorePosition,
-) -> Result<(Vec<ChosenEntry>, Option<RestorePosition>)> {
+) -> Result<(Chosen, Option<RestorePosition>)> {
     let after = position.key.starts_with(folder.as_bytes()).then_some((&position.key[..], position.id));
     let entries = view.trashed(folder.as_bytes(), after, READ_ENTRIES_MAX, READ_MAX_BYTES)?;
+    let mut chosen = Chosen::default();
     if entries.is_empty() {
         // The pass is over, so the choice for its last key is final.
         let next = (!position.is_second_pass)
             .then(|| RestorePosition { is_second_pass: true, ..Default::default() });
-        return Ok((Vec::from_iter(position.chosen.map(|id| (id, position.key))), next));
+        chosen.add(position.key, position.choice);
+        return Ok((chosen, next));
     }
 
-    let mut chosen = Vec::new();
     for entry in entries {
         // Entries are sorted by key, so a new key makes the choice for the previous one final.
         if entry.key != position.key {
             let previous_key = std::mem::replace(&mut position.key, entry.key);
-            chosen.extend(position.chosen.take().map(|id| (id, previous_key)));
+            chosen.add(previous_key, std::mem::take(&mut position.choice));
         }
 
         position.id = entry.id;
-        match last_lost(EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored }) {
-            EntryChoice::ThisEntry => {
-                position.chosen = (entry.is_moved == position.is_second_pass).then_some(entry.id)
-            }
-            EntryChoice::Nothing => position.chosen = None,
-            EntryChoice::AsBefore => {}
-        }
-        if chosen.len() == TRASH_RESTORED_MAX {
+        let state = EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored };
+        position.choice = match last_lost(state) {
+            EntryChoice::ThisEntry if entry.is_moved != position.is_second_pass => Choice::Nothing,
+            // A file that was renamed before it left the bucket counts under its last name only.
+            EntryChoice::ThisEntry if entry.is_moved_away && entry.is_moved => Choice::Nothing,
+            EntryChoice::ThisEntry if entry.is_moved_away => Choice::MovedAway,
+            EntryChoice::ThisEntry => Choice::Restore(entry.id),
+            EntryChoice::Nothing => Choice::Nothing,
+            EntryChoice::AsBefore => position.choice,
+        };
+        if chosen.entries.len() == TRASH_RESTORED_MAX {
             break;
         }
     }
@@ -112,27 +145,41 @@ fn choose_entries(
 impl RestorePosition {
     /// Encodes the position, so that a client can send it back with its next request.
     pub fn encode(&self) -> Vec<u8> {
-        let flags = [self.is_second_pass, self.chosen.is_some()].map(u8::from);
-        [&flags[..], &self.id.to_be_bytes(), &self.chosen.unwrap_or(0).to_be_bytes(), &self.key].concat()
+        let (kind, chosen_id) = match self.choice {
+            Choice::Nothing => (0, 0),
+            Choice::Restore(id) => (1, id),
+            Choice::MovedAway => (2, 0),
+        };
+        let flags = [u8::from(self.is_second_pass), kind];
+        [&flags[..], &self.id.to_be_bytes(), &chosen_id.to_be_bytes(), &self.key].concat()
     }
 
-    /// Reverses `encode`. Returns `None` if `bytes` is too short.
+    /// Reverses `encode`. Returns `None` if `bytes` is malformed.
     pub fn decode(bytes: &[u8]) -> Option<RestorePosition> {
-        let (&[is_second_pass, has_chosen], rest) = bytes.split_first_chunk()?;
+        let (&[is_second_pass, kind], rest) = bytes.split_first_chunk()?;
         let (id, rest) = rest.split_first_chunk()?;
-        let (chosen, key) = rest.split_first_chunk()?;
+        let (chosen_id, key) = rest.split_first_chunk()?;
+        let choice = match kind {
+            0 => Choice::Nothing,
+            1 => Choice::Restore(u64::from_be_bytes(*chosen_id)),
+            2 => Choice::MovedAway,
+            _ => return None,
+        };
         Some(RestorePosition {
             is_second_pass: is_second_pass != 0,
             key: key.to_vec(),
             id: u64::from_be_bytes(*id),
-            chosen: (has_chosen != 0).then_some(u64::from_be_bytes(*chosen)),
+            choice,
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use replica::{Condition, Key, LEVEL, Operation, Value, state::BucketChange};
+    use replica::{
+        Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
+        state::{self, AccessRole, BucketChange},
+    };
 
     use super::*;
     use crate::fixture::Fixture;
@@ -155,15 +202,119 @@ mod tests {
         assert_eq!(entries.len(), VERSIONS);
         let last = entries.pop().unwrap();
 
-        let (mut chosen, mut next) =
-            choose_entries(fixture.view(), "cams/a/", RestorePosition::default()).unwrap();
-        assert!(next.as_ref().unwrap().id < last.id, "the first step ends early");
+        let (_, next) = choose_entries(fixture.view(), "cams/a/", RestorePosition::default()).unwrap();
+        assert!(next.unwrap().id < last.id, "the first step ends early");
+        assert_eq!(choose_all(&fixture, "cams/a/").entries, [(last.id, last.key)]);
+    }
+
+    /// Runs all steps without restoring anything, and sums up their choices.
+    fn choose_all(fixture: &Fixture, folder: &str) -> Chosen {
+        let mut all = Chosen::default();
+        let mut next = Some(RestorePosition::default());
         while let Some(position) = next {
             let position = RestorePosition::decode(&position.encode()).unwrap();
-            let (more, after) = choose_entries(fixture.view(), "cams/a/", position).unwrap();
-            chosen.extend(more);
+            let (chosen, after) = choose_entries(fixture.view(), folder, position).unwrap();
+            all.entries.extend(chosen.entries);
+            all.moved += chosen.moved;
             next = after;
         }
-        assert_eq!(chosen, [(last.id, last.key)]);
+        all
+    }
+
+    fn key(name: &str) -> Key {
+        Key::new(name).unwrap()
+    }
+
+    fn put(name: &str, value: &str) -> Operation {
+        let value = Value::Inline(value.into());
+        Operation::Put { key: key(name), value, condition: Condition::Always, expires: None }
+    }
+
+    fn delete_moved(from: &str, to: &str, target_condition: Condition) -> Operation {
+        Operation::DeleteMoved {
+            key: key(from),
+            condition: Condition::Always,
+            target: key(to),
+            target_condition,
+        }
+    }
+
+    fn move_away(from: &str, to: &str) -> [Operation; 2] {
+        [put(to, "picture"), delete_moved(from, to, Condition::Always)]
+    }
+
+    /// Returns a state with the file `cams/a`, in which `cams` and `photos` have a trash.
+    fn with_picture() -> Fixture {
+        let photos = BucketChange::Make { name: "photos".into(), at: WallTime::default() };
+        let trashes = ["cams", "photos"].map(|name| BucketChange::SetTrash {
+            name: name.into(),
+            keep_s: 3_600,
+            may_shorten: true,
+        });
+        let buckets = [photos].into_iter().chain(trashes).map(Operation::Bucket);
+        Fixture::applying(
+            [Operation::Level(LEVEL)].into_iter().chain(buckets).chain([put("cams/a", "picture")]),
+        )
+    }
+
+    /// Returns how many files a restore of `cams/` would bring back, and how many it would count as moved.
+    fn restored_and_moved(fixture: &Fixture) -> (usize, usize) {
+        let chosen = choose_all(fixture, "cams/");
+        (chosen.entries.len(), chosen.moved)
+    }
+
+    #[test]
+    fn moved_file_is_skipped_only_while_its_bytes_are_live() {
+        let fixture = with_picture();
+        fixture.apply(move_away("cams/a", "photos/a"));
+        assert_eq!(restored_and_moved(&fixture), (0, 1));
+        assert_eq!(fixture.view().trashes().unwrap()[0].files, 1, "it counts as any deleted file");
+
+        fixture.apply(move_away("photos/a", "third/a"));
+        assert_eq!(restored_and_moved(&fixture), (0, 1), "it was moved on");
+        fixture.apply([put("third/a", "other")]);
+        assert_eq!(restored_and_moved(&fixture), (1, 0), "it was replaced");
+        fixture.apply([Operation::Delete { key: key("third/a"), condition: Condition::Always }]);
+        assert_eq!(restored_and_moved(&fixture), (1, 0), "it was deleted");
+    }
+
+    #[test]
+    fn file_that_was_moved_back_is_restored_nowhere() {
+        let fixture = with_picture();
+        fixture.apply(move_away("cams/a", "photos/a"));
+        fixture.apply(move_away("photos/a", "cams/a"));
+        assert_eq!(restored_and_moved(&fixture), (0, 0));
+        assert_eq!(choose_all(&fixture, "photos/"), Chosen { entries: Vec::new(), moved: 1 });
+    }
+
+    #[test]
+    fn file_that_was_renamed_first_is_skipped_under_both_names() {
+        let fixture = with_picture();
+        let from = key("cams/a");
+        let revision = state::get(fixture.view().state, &from).unwrap().unwrap().modified;
+        let metadata = Metadata::default();
+        fixture.apply([Operation::Move {
+            from,
+            revision,
+            key: key("cams/b"),
+            condition: Condition::Absent,
+            metadata,
+        }]);
+        fixture.apply(move_away("cams/b", "photos/b"));
+        assert_eq!(restored_and_moved(&fixture), (0, 1));
+    }
+
+    #[test]
+    fn restricted_key_learns_nothing_of_the_target() {
+        let fixture = with_picture();
+        fixture.apply(move_away("cams/a", "photos/a"));
+        assert_eq!(restored_and_moved(&fixture.with_access_key(AccessRole::Write, "cams/")), (1, 0));
+    }
+
+    #[test]
+    fn source_stays_if_its_copy_has_changed() {
+        let fixture = with_picture();
+        fixture.apply([put("photos/a", "other"), delete_moved("cams/a", "photos/a", Condition::Revision(1))]);
+        assert!(state::get(fixture.view().state, &key("cams/a")).unwrap().is_some());
     }
 }

@@ -49,8 +49,11 @@ pub struct TrashedFile {
     pub by: String,
     /// Whether the same bytes are live in the bucket, at a key that the principal can read.
     pub is_hidden: bool,
-    /// Whether the value was moved to another key, rather than deleted or replaced.
+    /// Whether the value was moved to another key of its bucket, rather than deleted or replaced.
     pub is_moved: bool,
+    /// Whether the entry is not hidden, but a move has taken the same bytes to another bucket, where they are
+    /// live at a key that the principal can read.
+    pub is_moved_away: bool,
     pub is_restored: bool,
     /// Whether the principal can neither restore the value nor see its thumbnail.
     pub is_withheld: bool,
@@ -158,7 +161,12 @@ impl View<'_> {
     /// Describes an entry for the principal. The caller must have checked that the principal may read its
     /// key.
     pub(crate) fn to_trashed_file(self, entry: TrashEntry) -> Result<TrashedFile> {
-        let live_key = state::live_copy(self.state, &entry)?;
+        let is_readable = |key: Vec<u8>| self.principal.may(Access::Read, &key);
+        let is_hidden = state::live_copy(self.state, &entry)?.is_some_and(is_readable);
+        let has_target = entry.departure.is_some() || entry.copied_to.is_some();
+        let is_moved_away =
+            has_target && !is_hidden && state::moved_copy(self.state, &entry)?.is_some_and(is_readable);
+
         let left_by_restore = entry.departure.as_ref().map(|departure| departure.is_restore);
         let metadata = entry.head.metadata.clone().unwrap_or_default();
         let kind = match media::decide(&entry.key, &metadata, &media::unread) {
@@ -176,7 +184,8 @@ impl View<'_> {
             deleted: entry.at,
             written: entry.head.metadata.map(|metadata| metadata.written),
             by: self.actor_name(&entry.by)?,
-            is_hidden: live_key.is_some_and(|key| self.principal.may(Access::Read, &key)),
+            is_hidden,
+            is_moved_away,
             is_moved: left_by_restore == Some(false),
             is_restored: left_by_restore == Some(true),
             gap_until: entry.gap_until,

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use node::{Node, clock::now, error::rejected, objects, retention::Admission};
+use node::{
+    Node, clock::now, error::rejected, membership::features::usable_level, objects, retention::Admission,
+};
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
-    Condition, Key, Metadata, Operation, Value,
+    Condition, Key, Metadata, Operation, Value, levels,
     state::{self, Check, InvalidTransaction, Meta, Outcome, Transaction, TransactionWrite, Transfer},
 };
 
@@ -80,12 +82,46 @@ impl Handle {
 
     /// Deletes a key. Returns its new state, which is `None`.
     pub async fn delete(&self, key: Key, condition: Condition) -> Result<Option<Meta>> {
+        self.delete_moved(key, condition, None).await
+    }
+
+    /// Like [`Handle::delete`]. If the delete completes a move, `moved_to` is the key to which the value was
+    /// copied, and the trash notes it.
+    pub async fn delete_moved(
+        &self,
+        key: Key,
+        condition: Condition,
+        moved_to: Option<Key>,
+    ) -> Result<Option<Meta>> {
         self.check_change(&key, condition)?;
         if self.principal().is_limited_to_buckets() {
             let key = key.clone();
             self.view(move |view| view.check_in_bucket(key.as_bytes())).await?;
         }
-        write_result(self.commit(Operation::Delete { key, condition }, None).await?)
+        write_result(self.commit(delete_operation(self.node(), key, condition, moved_to), None).await?)
+    }
+
+    /// Completes a move like [`Handle::delete_moved`], but fails with `SourceChanged` unless the source and its
+    /// copy at `target` are both unchanged. Otherwise two opposite moves of equal files could delete both.
+    pub(crate) async fn delete_while_copied(&self, source: &Object, target: Key, copy: Meta) -> Result<()> {
+        let key = source.key.clone();
+        let revision = source.record.modified;
+        if !notes_move_targets(self.node()) {
+            let unchanged =
+                vec![(key.clone(), Check::Revision(revision)), (target, Check::Revision(copy.modified))];
+            let outcome = self.transact(unchanged, vec![(key, TransactionWrite::Delete)]).await?;
+            return outcome.map(drop).map_err(|_| Error::SourceChanged);
+        }
+
+        self.principal().check(Access::Change, key.as_bytes())?;
+        self.principal().check(Access::Read, target.as_bytes())?;
+        let condition = Condition::Revision(revision);
+        let target_condition = Condition::Revision(copy.modified);
+        let delete = Operation::DeleteMoved { key, condition, target, target_condition };
+        match write_result(self.commit(delete, None).await?) {
+            Err(Error::ConditionFalse(_)) => Err(Error::SourceChanged),
+            result => result.map(drop),
+        }
     }
 
     /// Looks up the source of a copy to `to`. The principal must be allowed to add `to`, and must either be
@@ -303,6 +339,25 @@ impl Handle {
             None => Operation::Store { key, value, condition, metadata, in_bucket },
         }
     }
+}
+
+/// Builds the operation that deletes a key. It notes `moved_to` if the feature level allows that.
+pub(crate) fn delete_operation(
+    node: &Node,
+    key: Key,
+    condition: Condition,
+    moved_to: Option<Key>,
+) -> Operation {
+    match moved_to {
+        Some(target) if notes_move_targets(node) => {
+            Operation::DeleteMoved { key, condition, target, target_condition: Condition::Always }
+        }
+        _ => Operation::Delete { key, condition },
+    }
+}
+
+fn notes_move_targets(node: &Node) -> bool {
+    usable_level(node) >= levels::MOVE_TARGETS
 }
 
 /// Returns the error for a write that apply has refused as `BucketFull`: `TooLarge` if the value can never

@@ -75,6 +75,11 @@ kinds! { |f|
         let (key, condition) = f.target();
         Delete { key, condition }
     },
+    DeleteMoved: DeleteMoved { .. } => {
+        let (key, condition) = f.target();
+        let (target, target_condition) = f.target();
+        DeleteMoved { key, condition, target, target_condition }
+    },
     Copy: Copy { .. } => {
         let (from, revision) = f.source();
         let (key, condition) = f.target();
@@ -161,6 +166,13 @@ kinds! { |f|
     RotateKey: Access(AccessChange::Rotate { .. }) => {
         let id = f.key_id();
         Access(AccessChange::Rotate { secret: NewSecret(f.text()), rotation: f.rotation(&id), id })
+    },
+    LogOut: Access(AccessChange::LogOut { .. }) => {
+        let id = f.key_id();
+        let login = state::BrowserLogin { started_ms: f.below(9), random: f.below(3) };
+        let logout = state::Logout { login, until_s: f.number(), at_s: f.maybe(Fields::number) };
+        let logouts = state::Logouts { ended_before_ms: f.below(4), recent: vec![logout] };
+        Access(AccessChange::LogOut { id, logouts, now: f.time() })
     },
     HttpsAuthority: Access(AccessChange::Authority(_)) => Access(AccessChange::Authority(f.authority())),
     ReplaceAuthority: Access(AccessChange::ReplaceAuthority { .. }) => {

@@ -185,8 +185,9 @@ impl backup_server::Backup for Services {
     ) -> Reply<wire::RestoreAccessKeysResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         let mut results = Vec::new();
-        for key in request.into_inner().keys {
-            results.push(restore_access_key(&self.node, access_key_from_wire(key)?).await?.into());
+        for mut key in request.into_inner().keys {
+            let logouts = key.logouts.take().map(node::convert::logouts::from_wire);
+            results.push(restore_access_key(&self.node, access_key_from_wire(key)?, logouts).await?.into());
         }
         Ok(Response::new(wire::RestoreAccessKeysResponse { results }))
     }
@@ -248,7 +249,7 @@ async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Res
 fn access_key_from_wire(wire_key: wire::SecretAccessKey) -> Result<AccessKey, Error> {
     let malformed =
         || rejected(Reason::Malformed, "`keys` has an access key that this node does not understand");
-    let wire::SecretAccessKey { key: Some(metadata), secret } = wire_key else { return Err(malformed()) };
+    let wire::SecretAccessKey { key: Some(metadata), secret, .. } = wire_key else { return Err(malformed()) };
 
     let role = match metadata.role() {
         wire::AccessRole::Read => AccessRole::Read,

@@ -42,8 +42,11 @@ pub fn parse_set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Er
     Ok((WriteTarget::parse(&request.key, request.condition, request.session)?, request.value.to_vec()))
 }
 
-pub fn parse_delete(request: wire::DeleteRequest) -> Result<WriteTarget, Error> {
-    WriteTarget::parse(&request.key, request.condition, request.session)
+/// Validates a `Delete`, and returns its target, and the key to which the value has moved, if any.
+pub fn parse_delete(request: wire::DeleteRequest) -> Result<(WriteTarget, Option<Key>), Error> {
+    let moved_to = (!request.moved_to.is_empty()).then(|| parse_key(&request.moved_to));
+    let moved_to = moved_to.transpose().map_err(|error| error.in_field("moved_to"))?;
+    Ok((WriteTarget::parse(&request.key, request.condition, request.session)?, moved_to))
 }
 
 pub fn parse_key(bytes: &[u8]) -> Result<Key, Error> {

@@ -59,10 +59,11 @@ impl kv_server::Kv for Services {
     async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
-        let WriteTarget { key, condition, session } = convert::parse_delete(request.into_inner())?;
+        let (WriteTarget { key, condition, session }, moved_to) =
+            convert::parse_delete(request.into_inner())?;
 
-        let (result, meta) =
-            convert::write_result(store.for_call(session, deadline).delete(key, condition).await)?;
+        let store = store.for_call(session, deadline);
+        let (result, meta) = convert::write_result(store.delete_moved(key, condition, moved_to).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 

@@ -130,6 +130,7 @@ fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
         by: entry.by,
         hidden: entry.is_hidden,
         moved: entry.is_moved,
+        moved_away: entry.is_moved_away,
         restored: entry.is_restored,
         withheld: entry.is_withheld,
         gap_until: entry.gap_until.map(time_to_wire),

@@ -3,8 +3,12 @@
 //! - A token allows reading files, and the calls of the web page (below `/-/`). Only those calls change
 //!   anything, and only if the page itself makes them: browsers send cookies automatically, but also name the
 //!   request's origin.
-//! - An open page polls `/-/state`, and that call renews its token.
+//! - An open page polls `/-/state`, and that call renews its token. Only a node that knows all logouts does so,
+//!   or a token could outlive the record of its logout.
+//! - A logout always clears the cookie. If the cluster can record it, it also ends the session at other nodes.
 //! - Like a password, a token needs a private connection, or an access key that allows http.
+
+use std::time::Duration;
 
 use hyper::{
     HeaderMap, Method, Request, Response,
@@ -18,6 +22,7 @@ use node::{
     },
 };
 use s3s::{Body, S3Error};
+use serde::Serialize;
 use store::{Access, AccessKey, Keyring, Principal};
 use tokio::time::timeout;
 
@@ -31,6 +36,15 @@ use crate::{
 };
 
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
+/// How long a logout waits for the cluster: longer than an election, and shorter than the page waits.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(7);
+
+#[derive(Serialize)]
+struct LogoutResponse {
+    /// True if the logout was recorded, or there was no valid session. False if only this node's cookie is
+    /// cleared, so that the browser may still be logged in at other nodes.
+    is_everywhere: bool,
+}
 
 /// A browser that is logged in.
 struct BrowserSession {
@@ -65,8 +79,9 @@ impl HttpServer {
         if !is_read && is_from_foreign_page(headers) {
             return Err(cross_origin_error());
         }
-        if !is_read && request.uri.path() == "/-/logout" {
-            let mut response = json(&());
+        if request.method == Method::POST && request.uri.path() == "/-/logout" {
+            let logout = timeout(LOGOUT_TIMEOUT, self.log_out(client, headers)).await;
+            let mut response = json(&LogoutResponse { is_everywhere: matches!(logout, Ok(Ok(true))) });
             response.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
             return Ok(response);
         }
@@ -112,7 +127,9 @@ impl HttpServer {
             let renewed = token.as_ref().and_then(|token| token.renewed(&key, now_s));
             let link_token = token.map(|token| token.onwards(&key, now_s));
             let mut response = self.page.state(self.store.node(), key, link_token.as_ref()).await?;
-            if let Some(renewed) = renewed {
+            if let Some(renewed) = renewed
+                && !keyring.may_be_stale()
+            {
                 response.headers_mut().insert(SET_COOKIE, renewed.cookie(client.is_encrypted, now_s));
             }
             return Ok(response);
@@ -134,7 +151,7 @@ impl HttpServer {
         let (key, token) = match password {
             Some((id, secret)) => {
                 let key = self.authenticate(keyring, client, &id, &secret).await?;
-                let token = SessionToken::session(&key, now_s);
+                let token = SessionToken::session(&key, keyring.new_browser_login(&key).await?, now_s);
                 (key, token)
             }
             None => {
@@ -143,7 +160,9 @@ impl HttpServer {
                     header.and_then(|header| header.strip_prefix("Bearer ")).and_then(SessionToken::read);
                 let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
                 let BrowserSession { key, token } = self.verify_token(keyring, client, link).await?;
-                let token = token.used(&key);
+                let login =
+                    if token.starts_session() { keyring.new_browser_login(&key).await? } else { token.login };
+                let token = token.used(&key, login);
                 (key, token)
             }
         };
@@ -152,6 +171,25 @@ impl HttpServer {
         let mut response = json(&());
         response.headers_mut().insert(SET_COOKIE, token.cookie(client.is_encrypted, now_s));
         Ok(response)
+    }
+
+    /// Ends the session of the request's cookie at all nodes. Returns false if that is impossible, because the
+    /// session has no login id, or this node has no quorum.
+    async fn log_out(&self, client: ClientConnection, headers: &HeaderMap) -> Result<bool, PageError> {
+        let Some(token) = SessionToken::of(headers, client.is_encrypted) else { return Ok(true) };
+        self.check_serving()?;
+        if self.page.is_cut_off() {
+            return Ok(false);
+        }
+
+        let keyring = self.store.keyring(client.from).await?;
+        let BrowserSession { key, token } = match self.verify_token(&keyring, client, token).await {
+            Err(refusal) if refusal.why == ErrorCode::Ended => return Ok(true),
+            session => session?,
+        };
+        let Some(logout) = token.logout() else { return Ok(false) };
+        keyring.log_out(key, logout).await?;
+        Ok(true)
     }
 
     /// Serves a GET or HEAD to a browser that is logged in. Any other request fails as unauthenticated.
@@ -192,8 +230,8 @@ impl HttpServer {
         }
     }
 
-    /// Checks the token's MAC and expiry, and that its access key may be used on this connection. Records the
-    /// use of the key.
+    /// Checks the token's MAC and expiry, that it has not logged out, and that its access key may be used on
+    /// this connection. Records the use of the key.
     async fn verify_token(
         &self,
         keyring: &Keyring,
@@ -202,12 +240,12 @@ impl HttpServer {
     ) -> Result<BrowserSession, PageError> {
         let now_s = authority::time(self.store.node()).await?.0;
         let key = keyring.find(&token.key_id).await?;
-        let Some(key) = key.filter(|key| token.is_good(key, now_s)) else {
-            return Err(PageError::new(
-                ErrorCode::Ended,
-                "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
-            ));
-        };
+        let key = key.filter(|key| token.is_good(key, now_s)).ok_or_else(ended)?;
+        if let Some(login) = token.login
+            && keyring.logouts(&key).await?.has_ended(login)
+        {
+            return Err(ended());
+        }
 
         if !client.is_private() && !key.allow_http {
             return Err(use_https());
@@ -229,6 +267,13 @@ async fn not_logged_in(keyring: &Keyring, client: ClientConnection) -> Result<Pa
         return Ok(use_https());
     }
     Ok(PageError::new(ErrorCode::Login, "log in to see the pictures"))
+}
+
+fn ended() -> PageError {
+    PageError::new(
+        ErrorCode::Ended,
+        "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
+    )
 }
 
 fn cross_origin_error() -> PageError {

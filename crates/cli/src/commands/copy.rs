@@ -485,7 +485,7 @@ async fn copy_key(
         }
 
         // Finish the move. If the source has a newer value by now, the next attempt copies that.
-        match client.delete(from, Some(Condition::Revision(revision))).await? {
+        match client.delete_moved(from, Some(Condition::Revision(revision)), to).await? {
             Deleted::Done | Deleted::Absent => return Ok(outcome),
             Deleted::ConditionFalse(_) => {}
         }

@@ -28,7 +28,7 @@ impl backup_server::Backup for Service {
     async fn freeze(&self, _: Request<v1::FreezeRequest>) -> Reply<Self::FreezeStream> {
         let keys = self.0.objects.lock().unwrap().keys.clone();
         let secret = self.0.objects.lock().unwrap().secret.clone();
-        let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: secret.clone() };
+        let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: secret.clone(), logouts: None };
         let access_keys = keys.into_iter().map(with_secret).collect();
         stream([v1::FreezeResponse { cluster_name: "home".into(), access_keys, ..Default::default() }])
     }
@@ -123,7 +123,7 @@ impl backup_server::Backup for Service {
         let results = vec![RestoreResult::Done as i32; keys.len()];
 
         let mut objects = self.0.objects.lock().unwrap();
-        for v1::SecretAccessKey { key, secret } in keys {
+        for v1::SecretAccessKey { key, secret, .. } in keys {
             objects.keys.extend(key);
             objects.secret = secret;
         }

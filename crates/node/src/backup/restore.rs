@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Actor, Command, Condition, Key, Operation, Origin, Value,
-    state::{self, AccessChange, AccessKey, BlobRef, Head, HeadValue, ObjectOutcome, Outcome},
+    Actor, Command, Condition, Key, Operation, Origin, Value, levels,
+    state::{self, AccessChange, AccessKey, BlobRef, Head, HeadValue, Logouts, ObjectOutcome, Outcome},
 };
 use storage::BlobHash;
 
@@ -22,6 +22,7 @@ use crate::{
     convert::hash_of,
     error::{not_executed, rejected},
     media::{StoredValue, decide},
+    membership::features::require_level,
     objects::{self, ConfirmedBlob},
     requests::{fate_unknown, member, read_current, read_state},
 };
@@ -115,8 +116,26 @@ async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Restores an access key with its secret, unless it was revoked.
-pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Error> {
+/// Restores an access key with its secret and its logouts, unless it was revoked.
+pub async fn restore_access_key(
+    node: &Arc<Node>,
+    key: AccessKey,
+    logouts: Option<Logouts>,
+) -> Result<RestoreResult, Error> {
+    let Some(logouts) = logouts else { return add_access_key(node, key).await };
+
+    // Check this first, because the key alone would log those browsers in again.
+    require_level(node, levels::LOGOUTS).await?;
+    let id = key.id.clone();
+    let result = add_access_key(node, key).await?;
+    if result != RestoreResult::Kept {
+        let log_out = AccessChange::LogOut { id, logouts, now: clock::now() };
+        objects::write(node, Operation::Access(log_out), None).await?;
+    }
+    Ok(result)
+}
+
+async fn add_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Error> {
     let add = Operation::Access(AccessChange::Add(key.clone()));
     match objects::write(node, add, None).await? {
         Outcome::Object(ObjectOutcome::Changed) => Ok(RestoreResult::Done),

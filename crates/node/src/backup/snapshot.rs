@@ -27,7 +27,8 @@ use crate::{
     },
     clock,
     convert::{
-        access_key_to_wire, bucket_to_wire, camera_to_wire, cors, logins, receivers, settings, time_to_wire,
+        access_key_to_wire, bucket_to_wire, camera_to_wire, cors, logins, logouts, receivers, settings,
+        time_to_wire,
     },
     disk::Disk,
     error::{not_executed, rejected},
@@ -63,15 +64,17 @@ async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64
 /// Reads the contents of a snapshot other than its keys. `expiry_time` is this node's estimate of the expiry
 /// clock.
 fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
-    let with_secret =
-        |key: AccessKey| wire::SecretAccessKey { key: Some(access_key_to_wire(&key)), secret: key.secret };
+    let with_secret = |key: AccessKey| -> Result<_, replica::Error> {
+        let logouts = logouts::to_wire(state::logouts(state, &key.id)?);
+        Ok(wire::SecretAccessKey { key: Some(access_key_to_wire(&key)), secret: key.secret, logouts })
+    };
     Ok(wire::FreezeResponse {
         revision: state.applied()?.index,
         time: Some(time_to_wire(clock::now())),
         // The time in the state is that of the last entry, which may be an hour old.
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(bucket_to_wire).collect(),
-        access_keys: state::access_keys(state)?.into_iter().map(with_secret).collect(),
+        access_keys: state::access_keys(state)?.into_iter().map(with_secret).collect::<Result<_, _>>()?,
         cameras: state::cameras(state)?.into_iter().map(camera_to_wire).collect(),
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,

@@ -14,6 +14,7 @@ use storage::entry_crc;
 pub mod cors;
 mod identity;
 pub mod logins;
+pub mod logouts;
 pub mod page;
 pub mod receivers;
 pub mod settings;

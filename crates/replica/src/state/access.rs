@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
 use super::last_used::{Credential, LAST_USED, last_use};
-use super::{AUTHORITY_MAX_BYTES, ApplyBatch, AuthorityRecord, ObjectOutcome, Table, layout, level};
+use super::{AUTHORITY_MAX_BYTES, ApplyBatch, AuthorityRecord, Logouts, ObjectOutcome, Table, layout, level};
 use crate::{Error, KEY_MAX_BYTES, WallTime, levels};
 
 /// How many access keys a cluster can have.
@@ -54,6 +54,12 @@ pub enum AccessChange {
         id: String,
         secret: NewSecret,
         rotation: Rotation,
+    },
+    /// Adds to the key's logouts: one that a browser asks for, or those from a backup.
+    LogOut {
+        id: String,
+        logouts: Logouts,
+        now: WallTime,
     },
 }
 
@@ -163,6 +169,7 @@ impl ApplyBatch<'_> {
         if last_rotation(self.store, id)?.is_some() {
             self.writes.push(ROTATIONS.delete(id));
         }
+        self.forget_logouts(id)?;
 
         let mut revoked = REVOKED.get(self.store, &())?.unwrap_or_default();
         if level(self.store)? >= levels::REVOKED_KEYS && !revoked.contains(&digest(id)) {
@@ -195,6 +202,7 @@ impl ApplyBatch<'_> {
                 ObjectOutcome::Changed
             }
             AccessChange::Rotate { id, secret, rotation } => self.rotate_key(&id, secret, rotation)?,
+            AccessChange::LogOut { id, logouts, now } => self.log_out(&id, logouts, now)?,
 
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,
             AccessChange::ReplaceAuthority { old, .. }
@@ -239,6 +247,7 @@ impl ApplyBatch<'_> {
 
         self.writes.push(ACCESS_KEYS.put(id, &key));
         self.writes.push(ROTATIONS.put(id, &rotation));
+        self.forget_logouts(id)?;
         Ok(ObjectOutcome::Changed)
     }
 }

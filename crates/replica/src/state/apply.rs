@@ -16,7 +16,8 @@ use super::{
     layout::COUNTERS,
     members, pictures,
     sessions::{SessionAction, Sessions},
-    sharing, trash,
+    sharing,
+    trash::{self, MoveTarget},
 };
 use crate::{Batching, Command, Error, Operation, Origin};
 
@@ -382,7 +383,13 @@ impl<'a> ApplyBatch<'a> {
             }
             Operation::IndexAlbums(step) => self.index_older_files(step),
             Operation::IndexPictures { keys } => self.index_older_pictures(keys),
-            Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
+            Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition, None),
+            Operation::DeleteMoved { key, condition, target, target_condition } => {
+                if !target_condition.holds(self.header(target.as_bytes())?) {
+                    return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
+                }
+                self.delete(id.index, key.borrowed(), condition, Some(MoveTarget::Copied(target.borrowed())))
+            }
             Operation::Copy { from, revision, key, condition, metadata } => {
                 self.copy(id.index, from, revision, key.borrowed(), condition, metadata)
             }

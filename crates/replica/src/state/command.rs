@@ -157,6 +157,14 @@ pub enum Operation<B = Vec<u8>> {
     ProtectedBackups(ProtectionReport),
     /// Records the damage and the losses found in a backup directory.
     BackupFindings(BackupFindings),
+    /// As `Delete`, for the source of a move whose value was copied to `target`. The trash entry notes that.
+    DeleteMoved {
+        key: Key<B>,
+        condition: Condition,
+        target: Key<B>,
+        /// Unless this holds for `target`, the outcome is `SourceChanged`.
+        target_condition: Condition,
+    },
 }
 
 /// The bytes of a value, or a reference to the blobs that hold them.
@@ -231,6 +239,12 @@ impl<'a> Command<&'a [u8]> {
             Operation::Delete { key, condition } => {
                 Operation::Delete { key: key.owned(), condition: *condition }
             }
+            Operation::DeleteMoved { key, condition, target, target_condition } => Operation::DeleteMoved {
+                key: key.owned(),
+                condition: *condition,
+                target: target.owned(),
+                target_condition: *target_condition,
+            },
             Operation::Collect => Operation::Collect,
             Operation::Trust(change) => Operation::Trust(change.clone()),
             Operation::Level(level) => Operation::Level(*level),

@@ -88,6 +88,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::Store { key, value, .. } => spec(levels::OBJECTS, AnyNode, Shared).storing(key, value),
             Self::Restore { key, value, .. } => spec(levels::PICTURES, AnyNode, Shared).storing(key, value),
             Self::Delete { .. } => spec(levels::BASE, AnyNode, Shared),
+            Self::DeleteMoved { .. } => spec(levels::MOVE_TARGETS, AnyNode, Shared),
             Self::Copy { key, .. } => {
                 spec(levels::OBJECTS, AnyNode, Alone).adding(NewData::Key(key.as_bytes()))
             }
@@ -141,6 +142,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 }
                 AccessChange::ReplaceAuthority { .. } => spec(levels::HTTPS_ROTATION, AnyNode, Alone),
                 AccessChange::Rotate { .. } => spec(levels::KEY_ROTATION, AnyNode, Alone),
+                AccessChange::LogOut { .. } => spec(levels::LOGOUTS, AnyNode, Alone),
             },
             Self::Upload(change) => match change {
                 UploadChange::Begin { key, .. } => {

@@ -82,6 +82,8 @@ prefixes! { NAMES: &[u8];
     REVOKED_KEYS = b"arevoked";
     /// id -> the last rotation of an access key (7).
     ROTATIONS = b"arotated";
+    /// id -> the browsers that have logged out of an access key (12).
+    LOGOUTS = b"alogouts";
     /// "l" and a client id, or "k" and the id of an access key -> when it was last used (7).
     LAST_USED = b"aused";
     /// The authority for https (1), whose certificate may be a chain of two (6).
@@ -93,7 +95,7 @@ prefixes! { NAMES: &[u8];
 
     /// bucket -> its trash, which may outlive it (8), in a second format (9).
     TRASHES = b"gs";
-    /// key with escaped zeros, two zeros, id -> a value in a trash (8), in a second format (9).
+    /// key with escaped zeros, two zeros, id -> a value in a trash (8), in a second (9) or third format (12).
     TRASH_ENTRIES = b"ge";
     /// bucket "/" list, the arrival in the age index, id -> the entry's key in the list of all, else nothing (8).
     TRASH_LISTS = b"gl";

@@ -32,6 +32,7 @@ mod last_used;
 mod layout;
 mod locks;
 mod logins;
+mod logouts;
 mod members;
 mod mirrors;
 mod moves;
@@ -99,6 +100,7 @@ pub use locks::{
 pub use logins::{
     LOGIN_NAME_MAX_BYTES, LOGIN_RECORDS_MAX, LOGINS_MAX, Login, LoginChange, is_listed, login, logins,
 };
+pub use logouts::{BrowserLogin, LOGOUT_KEPT_S, LOGOUTS_MAX, Logout, Logouts, logouts};
 pub use members::{is_removed, membership};
 pub use mirrors::{
     MIRRORS_MAX, Mirror, MirrorChange, MirrorPosition, MirrorProof, MirrorSettings, MirrorStatus, Revisions,
@@ -130,8 +132,9 @@ pub use transactions::{
 };
 pub use trash::{
     Departure, PurgeCause, PurgedFiles, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition,
-    Whereabouts, is_short_lived, live_copy, newest_entry_with_blob, newest_trash_ids, next_trash_entry,
-    oldest_trash_ids, trash, trash_entries, trash_entry, trashed_record, trashes, whereabouts,
+    Whereabouts, is_short_lived, live_copy, moved_copy, newest_entry_with_blob, newest_trash_ids,
+    next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry, trashed_record, trashes,
+    whereabouts,
 };
 use trust::TrustRecords;
 pub use trust::{

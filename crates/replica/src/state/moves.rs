@@ -13,7 +13,7 @@ use storage::Write;
 
 use super::{
     ApplyBatch, DeleteReason, Meta, NewValue, ObjectOutcome, Outcome, RecordHeader, buckets, decode, encode,
-    get, layout::MOVES,
+    get, layout::MOVES, trash::MoveTarget,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
 
@@ -72,7 +72,7 @@ impl<'a> ApplyBatch<'a> {
         let inherited = self.age_to_inherit(from, header, written)?;
         let value = self.with_own_parts(source.value, index, key)?;
 
-        self.remove_to(index, from, header, DeleteReason::Asked, Some(key))?;
+        self.remove_to(index, from, header, DeleteReason::Asked, Some(MoveTarget::InBucket(key)))?;
         let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
         let new = self.inherit_age(key, inherited, new)?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))

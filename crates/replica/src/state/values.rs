@@ -16,6 +16,7 @@ use super::{
     pictures::IndexCandidate,
     record::{RecordHeader, record_key},
     separate_values::ValueLocation,
+    trash::MoveTarget,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, Value, levels};
 
@@ -98,11 +99,13 @@ impl<'a> ApplyBatch<'a> {
         Ok(Outcome::Done(Some(header.meta)))
     }
 
+    /// Deletes a key if `condition` holds. `moved_to` is as for [`ApplyBatch::remove_to`].
     pub(super) fn delete(
         &mut self,
         index: Index,
         key: &'a [u8],
         condition: Condition,
+        moved_to: Option<MoveTarget<'_>>,
     ) -> Result<Outcome, Error> {
         let old = self.header(key)?;
         if !condition.holds(old) {
@@ -110,7 +113,7 @@ impl<'a> ApplyBatch<'a> {
         }
         let Some(header) = old else { return Ok(Outcome::Absent) };
 
-        self.remove(index, key, header, DeleteReason::Asked)?;
+        self.remove_to(index, key, header, DeleteReason::Asked, moved_to)?;
         self.keys.insert(key, None);
         Ok(Outcome::Done(None))
     }
@@ -134,7 +137,7 @@ impl<'a> ApplyBatch<'a> {
         key: &[u8],
         header: RecordHeader,
         reason: DeleteReason,
-        moved_to: Option<&[u8]>,
+        moved_to: Option<MoveTarget<'_>>,
     ) -> Result<(), Error> {
         self.unlink_value(index, key, header, reason, moved_to)?;
         self.writes.push(Write::Delete(record_key(key)));
@@ -281,7 +284,7 @@ impl<'a> ApplyBatch<'a> {
         key: &[u8],
         header: RecordHeader,
         reason: DeleteReason,
-        moved_to: Option<&[u8]>,
+        moved_to: Option<MoveTarget<'_>>,
     ) -> Result<(), Error> {
         // The trash comes first, because it reads the value's age from the indexes.
         let is_trashed = self.offer_to_trash(index, key, header, reason, moved_to)?;

@@ -175,6 +175,28 @@ fn rotation_replaces_the_secret_once() {
 }
 
 #[test]
+fn logouts_exist_only_as_long_as_their_secret() {
+    let store = MemState::new();
+    let login = state::BrowserLogin { started_ms: 1, random: 2 };
+    let log_out = || {
+        let recent = vec![state::Logout { login, until_s: 3, at_s: None }];
+        let logouts = state::Logouts { ended_before_ms: 0, recent };
+        access(&store, AccessChange::LogOut { id: "a".into(), logouts, now: WallTime::default() })
+    };
+    let rotation = state::Rotation { number: 1, request: 9, at: WallTime::default() };
+    let rotate = AccessChange::Rotate { id: "a".into(), secret: state::NewSecret("new".into()), rotation };
+
+    assert_eq!(log_out(), Unchanged, "there is no such key");
+    access(&store, AccessChange::Add(access_key("a")));
+    for change in [rotate, AccessChange::Revoke { id: "a".into() }] {
+        assert_eq!([log_out(), log_out()], [Changed, Unchanged]);
+        assert!(state::logouts(&store, "a").unwrap().has_ended(login));
+        access(&store, change);
+        assert_eq!(state::logouts(&store, "a").unwrap(), state::Logouts::default());
+    }
+}
+
+#[test]
 fn revoked_ids_stay_revoked_from_level_5() {
     let store = MemState::new();
     let add = |id: &str| access(&store, AccessChange::Add(access_key(id)));

@@ -37,7 +37,7 @@ fn key(id: &str) -> AccessKey {
 
 /// Returns the header of a browser that has just logged in with the access key `id`.
 fn cookie(id: &str) -> String {
-    format!("Cookie: rusty-kv={}", SessionToken::session(&key(id), now().ms / 1_000).text())
+    format!("Cookie: rusty-kv={}", SessionToken::session(&key(id), None, now().ms / 1_000).text())
 }
 
 /// The header for Basic authentication as `id:secret`.
@@ -134,7 +134,7 @@ async fn each_protocol_records_the_last_use() {
 /// Polls as the web page does, with a session token that is `age_s` old. Returns the renewed token, or `None`
 /// if the response sets none.
 async fn renewal(node: &Node, age_s: u64) -> Option<SessionToken> {
-    let token = SessionToken::session(&key("id"), now().ms / 1_000 - age_s).text();
+    let token = SessionToken::session(&key("id"), None, now().ms / 1_000 - age_s).text();
     let request = format!(
         "GET /-/state HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nCookie: rusty-kv={token}\r\n\r\n"
     );

@@ -36,7 +36,7 @@ async fn writes_take_effect_at_every_node() {
         KeysClient::new(kv.channel()).transact(transact).await.unwrap();
         assert_eq!(kv.get(b"a").await.unwrap().unwrap(), "2");
 
-        let delete = v1::DeleteRequest { key: "a".into(), session: ZEROS, condition: None };
+        let delete = v1::DeleteRequest { key: "a".into(), session: ZEROS, ..Default::default() };
         kv.service().delete(delete).await.unwrap();
         assert_eq!(kv.get(b"a").await.unwrap(), None);
 

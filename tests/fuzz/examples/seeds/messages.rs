@@ -104,6 +104,7 @@ pub fn requests() {
         key: b"k".to_vec().into(),
         condition: condition(wire::condition::When::Absent(true)),
         session,
+        ..Default::default()
     };
     let call = wire::CallRequest { tag: 5, call: Some(wire::call_request::Call::Set(set.clone())) };
     let header = wire::upload_request::Header {

@@ -242,6 +242,7 @@ impl ExactlyOnce {
             | Operation::Restore { key, condition, .. }
             | Operation::Copy { key, condition, .. }
             | Operation::Move { key, condition, .. }
+            | Operation::DeleteMoved { key, condition, .. }
             | Operation::Delete { key, condition } => (key.as_bytes().to_vec(), *condition),
             Operation::Upload(UploadChange::Complete { upload, changed, condition, .. }) => {
                 match self.uploads.get(*upload) {

@@ -61,6 +61,8 @@ pub enum CallKind {
     },
     Delete {
         condition: Condition,
+        /// Whether the delete names a key to which the value has moved.
+        is_moved: bool,
     },
     Copy {
         /// Both keys are in the bucket, and the source is deleted.
@@ -161,7 +163,7 @@ impl World {
         };
         let kind = match rng.index(12) {
             0..4 => CallKind::Read,
-            4 => CallKind::Delete { condition },
+            4 => CallKind::Delete { condition, is_moved: false },
             5 | 6 => CallKind::Put { condition, blob: true, bytes: 0, expires: None },
             _ => {
                 let bytes = rng.between(8, 120) as usize;
@@ -268,7 +270,11 @@ impl PendingCall {
                     Operation::Store { key, value, condition, metadata, in_bucket: false }
                 }
             }
-            CallKind::Delete { condition } => Operation::Delete { key, condition },
+            CallKind::Delete { condition, is_moved: true } => {
+                let target = Key::new(KEYS[UPLOAD_KEY]).expect("a short key");
+                Operation::DeleteMoved { key, condition, target, target_condition: Condition::Always }
+            }
+            CallKind::Delete { condition, is_moved: false } => Operation::Delete { key, condition },
             CallKind::Copy { is_move, from, revision, condition } => {
                 let from = Key::new(KEYS[from]).expect("a short key");
                 if is_move {
@@ -401,6 +407,7 @@ fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &E
             let is_move = from != key && is_in_bucket(KEYS[from]) && rng.chance(MOVE_PERMILLE);
             CallKind::Copy { is_move, from, revision, condition }
         }
+        CallKind::Delete { condition, .. } => CallKind::Delete { condition, is_moved: key.is_multiple_of(2) },
         _ => kind,
     }
 }

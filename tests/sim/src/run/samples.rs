@@ -20,14 +20,14 @@ fn is_sampled(kind: Kind) -> bool {
         | Level | Clock | IndexPictures | Found | AddToken | AddNamedToken | RevokeToken | UseToken
         | ClusterTime | BeginUpload | Part | AbortUpload | CompleteUpload | TakeLock | FreeLock
         | ExpireLock | ListOlder | Retire | Undelete | SetTrash | EmptyTrash | PurgeDue | PurgeForSpace
-        | PurgeShortLived => false,
+        | PurgeShortLived | DeleteMoved => false,
         Backup | IndexAlbums | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket
         | RemoveBucket | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority
         | ReplaceAuthority | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera
         | SetCamera | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver
         | AdvanceReceiver | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed | StartMirror
         | SaveMirror | ProveMirror | RemoveMirror | SetSettings | RememberSettings | ProtectedBackups
-        | BackupFindings => true,
+        | BackupFindings | LogOut => true,
     }
 }
 

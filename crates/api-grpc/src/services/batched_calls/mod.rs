@@ -230,8 +230,8 @@ impl BatchedCalls {
                 };
                 let time = *call_batch.write_time.get_or_init(store::now);
 
-                let WriteTarget { key, condition, session } = convert::parse_delete(request)?;
-                let command = batch::delete(key, condition, session);
+                let (WriteTarget { key, condition, session }, moved_to) = convert::parse_delete(request)?;
+                let command = batch::delete(&self.node, key, condition, moved_to, session);
                 let command = batch::with_origin(&self.caller, &write.key, time, command);
                 self.queue_write(write, command, call_batch);
             }

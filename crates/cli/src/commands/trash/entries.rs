@@ -71,6 +71,11 @@ impl<'a> TrashListing<'a> {
         Ok(self)
     }
 
+    /// Returns whether the listing is that of one key, rather than of a folder or a prefix.
+    pub fn is_key(&self) -> bool {
+        self.is_key
+    }
+
     /// Returns whether the next entry's key equals the prefix.
     fn starts_with_key(&self) -> bool {
         self.page.front().is_some_and(|first| first.key == self.prefix)

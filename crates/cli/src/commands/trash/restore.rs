@@ -5,6 +5,8 @@
 //! - A second run, also after an interruption, restores nothing twice, and undoes nothing that the first has
 //!   done.
 //! - A file that was moved and then deleted comes back under its last name only.
+//! - A file that was moved to another bucket, and is still there, comes back only if it is named, or if moves
+//!   are being undone.
 
 use std::collections::BTreeMap;
 
@@ -55,6 +57,8 @@ struct TrashRestoreTally {
     /// How many of the restored files got a free name, because their key has other contents.
     renamed: u64,
     unchanged: u64,
+    /// How many files were skipped, because they were moved to another bucket.
+    moved_away: u64,
     failed: u64,
     /// How many of the failed files are withheld from this login.
     withheld: u64,
@@ -91,7 +95,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         Err(error) if args.dry_run => return Err(error),
         Err(error) => return Err(disk_space::stopped_halfway_error(error, &tally.summary("restored"))),
     };
-    if tally.restored + tally.unchanged + tally.failed > 0 {
+    if tally.restored + tally.unchanged + tally.moved_away + tally.failed > 0 {
         return tally.report(args.dry_run, console);
     }
     if pass_summary.has_restored {
@@ -109,6 +113,10 @@ impl TrashRestoreTally {
         }
         if self.unchanged > 0 {
             summary += &format!("; {} had these contents already", self.unchanged);
+        }
+        if self.moved_away > 0 {
+            summary +=
+                &format!("; skipped {} that moved to another bucket", counted(self.moved_away, "file"));
         }
         summary
     }
@@ -191,6 +199,7 @@ impl<'a> TrashRestorer<'a> {
         selector: VersionSelector,
         is_move_pass: bool,
     ) -> Result<PassSummary, Error> {
+        let skips_moved_away = !entries.is_key() && !matches!(selector, VersionSelector::AsAt(_));
         let mut pass_summary = PassSummary::default();
         let mut key = None;
         let mut choice = VersionChoice::default();
@@ -202,7 +211,12 @@ impl<'a> TrashRestorer<'a> {
                 && let Some(chosen) = std::mem::take(&mut choice).chosen()
                 && chosen.moved == is_move_pass
             {
-                self.push(chosen).await?;
+                if chosen.moved_away && skips_moved_away {
+                    // A file that was renamed before it left the bucket counts under its last name only.
+                    self.tally.moved_away += u64::from(!chosen.moved);
+                } else {
+                    self.push(chosen).await?;
+                }
             }
 
             let Some(mut entry) = entry else { break };

@@ -35,6 +35,15 @@ pub(in crate::state) struct TrashCache {
     pub is_bypassed: bool,
 }
 
+/// The key to which a deleted value has moved.
+#[derive(Clone, Copy)]
+pub(in crate::state) enum MoveTarget<'a> {
+    /// The key gets the value, with its age, in the same log entry.
+    InBucket(&'a [u8]),
+    /// An earlier log entry has copied the value to the key, which is usually in another bucket.
+    Copied(&'a [u8]),
+}
+
 impl ApplyBatch<'_> {
     /// Creates an entry for a value that its key is about to lose, if the value belongs in a trash. Returns
     /// true if the trash has taken over the value's bytes.
@@ -44,7 +53,7 @@ impl ApplyBatch<'_> {
         key: &[u8],
         header: RecordHeader,
         reason: DeleteReason,
-        moved_to: Option<&[u8]>,
+        moved_to: Option<MoveTarget<'_>>,
     ) -> Result<bool, Error> {
         if self.trash.is_bypassed {
             return Ok(false);
@@ -62,6 +71,13 @@ impl ApplyBatch<'_> {
             return Ok(false);
         }
 
+        let (departure, copied_to) = match moved_to {
+            None => (None, None),
+            Some(MoveTarget::InBucket(key)) => {
+                (Some(Departure { key: key.to_vec(), is_restore: false }), None)
+            }
+            Some(MoveTarget::Copied(key)) => (None, Some(key.to_vec())),
+        };
         let record = self.record_beside(key, &record_key(key))?.ok_or(Malformed("record"))?;
         let head = Head::decode(&record)?;
         self.trash.last_id = (self.trash.last_id + 1).max(first_id_at(index));
@@ -70,9 +86,10 @@ impl ApplyBatch<'_> {
             key: key.to_vec(),
             at: self.origin.at,
             by: self.origin.actor.clone(),
-            departure: moved_to.map(|key| Departure { key: key.to_vec(), is_restore: false }),
+            shares_value: departure.is_some() && self.is_shared(header)?,
+            departure,
+            copied_to,
             gap_until: None,
-            shares_value: moved_to.is_some() && self.is_shared(header)?,
             expiry_time: self.now()?,
             inherited: self.age_to_inherit(
                 key,

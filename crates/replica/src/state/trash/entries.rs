@@ -6,7 +6,7 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::formats::{EntryV1, EntryV2};
+use super::formats::{EntryV1, EntryV2, EntryV3};
 use crate::{
     Actor, Error, Malformed, WallTime,
     state::{
@@ -23,7 +23,7 @@ use crate::{
 /// The number of low bits in an id that count the values which one log entry deletes. The high bits are the
 /// index of that log entry.
 const NUMBER_BITS: u32 = 16;
-/// How many moves `whereabouts` follows before it gives up.
+/// How many moves `follow` follows before it gives up.
 const MOVES_MAX: usize = 8;
 /// Ends the user's key within a database key. Each zero in the user's key is followed by [`ESCAPE`], so the
 /// entries of one key are adjacent.
@@ -42,6 +42,9 @@ pub struct TrashEntry {
     /// Where the value was moved or restored to, if anywhere. The entry has then given up its place in the
     /// age index.
     pub departure: Option<Departure>,
+    /// The target of the move to another bucket that has deleted the value. Such an entry counts and expires
+    /// as that of any deleted file, because the other bucket may have no trash.
+    pub copied_to: Option<Vec<u8>>,
     /// Set if the key's versions just before this one were purged for space: the time at which the last of
     /// them had been replaced.
     pub gap_until: Option<WallTime>,
@@ -153,25 +156,53 @@ pub enum Whereabouts {
     Unknown,
 }
 
-/// Follows an entry's moves and restores to the key that has its bytes now, or to their deletion.
+/// Follows an entry's moves and restores within its bucket to the key that has its bytes now, or to their
+/// deletion.
 pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereabouts, Error> {
+    follow(store, entry, |entry| Some(entry.departure.as_ref()?.key.clone()))
+}
+
+/// Like [`live_copy`], but also follows moves to other buckets.
+pub fn moved_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Vec<u8>>, Error> {
+    let next_key = |entry: &TrashEntry| {
+        entry.departure.as_ref().map(|departure| &departure.key).or(entry.copied_to.as_ref()).cloned()
+    };
+    Ok(follow(store, entry, next_key)?.live_key())
+}
+
+/// Follows the bytes of an entry from key to key. `next_key` returns the key that got an entry's bytes, or
+/// `None` if they were deleted.
+fn follow(
+    store: &dyn StateStore,
+    entry: &TrashEntry,
+    next_key: impl Fn(&TrashEntry) -> Option<Vec<u8>>,
+) -> Result<Whereabouts, Error> {
     let hash = entry.head.hash();
     let mut key = entry.key.clone();
-    let mut trashed = Some((entry.id, entry.departure.clone(), entry.by.clone()));
+    let mut trashed = Some((entry.id, next_key(entry), entry.by.clone()));
 
     for _ in 0..=MOVES_MAX {
         if head(store, &key)?.is_some_and(|head| head.hash() == hash) {
             return Ok(Whereabouts::LiveAt(key));
         }
 
-        let Some((id, departure, by)) = trashed else { break };
-        let Some(departure) = departure else { return Ok(Whereabouts::DeletedBy(by)) };
-        key = departure.key;
+        let Some((id, target, by)) = trashed else { break };
+        let Some(target) = target else { return Ok(Whereabouts::DeletedBy(by)) };
+        key = target;
         // Read two entries, because the first may be the value that the move has replaced.
         let next = entries_of(store, &key, id, 2)?.into_iter().find(|next| next.head.hash() == hash);
-        trashed = next.map(|next| (next.id, next.departure, next.by));
+        trashed = next.map(|next| (next.id, next_key(&next), next.by));
     }
     Ok(Whereabouts::Unknown)
+}
+
+impl Whereabouts {
+    fn live_key(self) -> Option<Vec<u8>> {
+        match self {
+            Whereabouts::LiveAt(key) => Some(key),
+            Whereabouts::DeletedBy(_) | Whereabouts::Unknown => None,
+        }
+    }
 }
 
 /// Returns the newest entry, in any trash, that has the same blob as `entry`. `None` if that has no blob of its own.
@@ -191,10 +222,7 @@ pub fn newest_entry_with_blob(
 
 /// The key that has the bytes of this entry now: its own, or one to which they were moved or restored.
 pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Vec<u8>>, Error> {
-    Ok(match whereabouts(store, entry)? {
-        Whereabouts::LiveAt(key) => Some(key),
-        Whereabouts::DeletedBy(_) | Whereabouts::Unknown => None,
-    })
+    Ok(whereabouts(store, entry)?.live_key())
 }
 
 /// Reads an entry's record including a separate value. This can fail because that value is damaged.
@@ -280,7 +308,8 @@ impl TrashEntry {
             inherited: self.inherited,
             record: self.record.clone(),
         };
-        let stored = EntryV2 { first, shares_value: self.shares_value, gap_until: self.gap_until };
+        let second = EntryV2 { first, shares_value: self.shares_value, gap_until: self.gap_until };
+        let stored = EntryV3 { second, copied_to: self.copied_to.clone() };
         Write::Put(self.own_key(), stored.encode_at(level))
     }
 
@@ -293,7 +322,8 @@ impl TrashEntry {
     }
 
     pub(in crate::state) fn decode(stored_key: &[u8], stored: &[u8]) -> Result<TrashEntry, Malformed> {
-        let EntryV2 { first, shares_value, gap_until } = EntryV2::decode_any(stored, "entry of a trash")?;
+        let EntryV3 { second, copied_to } = EntryV3::decode_any(stored, "entry of a trash")?;
+        let EntryV2 { first, shares_value, gap_until } = second;
         let EntryV1 { at, by, departure, expiry_time, inherited, record } = first;
 
         let id = id_of(stored_key)?;
@@ -314,6 +344,7 @@ impl TrashEntry {
             at,
             by,
             departure,
+            copied_to,
             gap_until,
             shares_value,
             expiry_time,

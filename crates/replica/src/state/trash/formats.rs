@@ -73,7 +73,7 @@ pub(super) struct EntryV1 {
     pub record: Vec<u8>,
 }
 
-/// An entry as it is stored from feature level 9 on.
+/// An entry as it is stored at feature levels 9 to 11.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EntryV2 {
     pub first: EntryV1,
@@ -91,5 +91,25 @@ impl Successor for EntryV2 {
 
     fn downgrade(self) -> Self::Previous {
         FirstFormat(self.first)
+    }
+}
+
+/// An entry as it is stored from feature level 12 on.
+#[derive(Serialize, Deserialize)]
+pub(super) struct EntryV3 {
+    pub second: EntryV2,
+    pub copied_to: Option<Vec<u8>>,
+}
+
+impl Successor for EntryV3 {
+    type Previous = EntryV2;
+    const LEVEL: u32 = levels::MOVE_TARGETS;
+
+    fn upgrade(second: EntryV2) -> EntryV3 {
+        EntryV3 { second, copied_to: None }
+    }
+
+    fn downgrade(self) -> EntryV2 {
+        self.second
     }
 }

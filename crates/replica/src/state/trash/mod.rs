@@ -23,11 +23,11 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-pub(super) use apply::TrashCache;
+pub(super) use apply::{MoveTarget, TrashCache};
 pub use entries::{
-    Departure, TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, newest_entry_with_blob,
-    newest_trash_ids, next_trash_entry, oldest_trash_ids, trash_entries, trash_entry, trashed_record,
-    whereabouts,
+    Departure, TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, moved_copy,
+    newest_entry_with_blob, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash_entries, trash_entry,
+    trashed_record, whereabouts,
 };
 pub(super) use entries::{entry_after, entry_of, first_id_at};
 pub use purge::is_short_lived;
