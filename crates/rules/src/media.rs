@@ -47,6 +47,8 @@ const FORMATS: [(&str, Kind, Option<&str>); 38] = [
 
 /// Folders in which other programs keep thumbnails and resource forks.
 const SIDECAR_FOLDERS: [&str; 5] = [".thumbnails", ".@__thumb", ".AppleDouble", "@eaDir", "__MACOSX"];
+/// Folders in which cameras keep small copies of their pictures.
+const THUMBNAIL_FOLDERS: [&[u8]; 2] = [b"thumbs", b"thumbnails"];
 /// Folders in which macOS, Linux desktops, Windows, Synology, QNAP, Syncthing and digiKam keep deleted files.
 const TRASH_FOLDERS: [&str; 7] =
     [".Trashes", ".Trash", "$RECYCLE.BIN", "#recycle", "@Recycle", ".stversions", ".dtrash"];
@@ -96,6 +98,13 @@ pub fn is_sidecar(path: &str) -> bool {
     let mut parts = path.rsplit('/');
     parts.next().is_some_and(|name| name.starts_with("._") || name.starts_with(".trashed-"))
         || parts.any(|part| SIDECAR_FOLDERS.contains(&part) || is_trash_folder(part))
+}
+
+/// Whether a path has a folder with the name that cameras give to their thumbnails, in any case. People use
+/// these names too, so such a file is no sidecar.
+pub fn is_in_thumbnail_folder(path: &[u8]) -> bool {
+    let mut folders = path.rsplit(|byte| *byte == b'/').skip(1);
+    folders.any(|folder| THUMBNAIL_FOLDERS.iter().any(|known| known.eq_ignore_ascii_case(folder)))
 }
 
 fn is_trash_folder(name: &str) -> bool {

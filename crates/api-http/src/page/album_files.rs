@@ -7,7 +7,7 @@
 use rules::media::is_sidecar;
 use store::{
     View,
-    gallery::{GalleryFile, Timeline, is_indexing},
+    gallery::{GalleryFile, Timeline, Zone, is_indexing},
     keys::prefix_end,
 };
 
@@ -64,7 +64,7 @@ fn inner_album<'a>(
 ) -> store::Result<Option<&'a str>> {
     for (slash, _) in file.album().match_indices('/').filter(|(slash, _)| *slash >= folder.len()) {
         let inner = &file.key[..=slash];
-        if !is_indexed || Timeline::open(view, inner, 0)?.is_some() {
+        if !is_indexed || Timeline::open(view, inner, Zone::default())?.is_some() {
             return Ok(Some(inner));
         }
     }

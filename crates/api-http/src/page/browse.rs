@@ -133,7 +133,7 @@ struct DayPage {
 pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let name = folder_name(params)?;
     let before = params.position("before")?;
-    let offset_s = utc_offset_s(params)?;
+    let zone = params.zone()?.unwrap_or_default();
 
     let page = store.view(move |view| {
         let mut page = DayPage { is_indexing: gallery::is_indexing(view)?, ..DayPage::default() };
@@ -143,7 +143,7 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
             page.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
 
-        let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(page) };
+        let Some(timeline) = Timeline::open(view, &name, zone)? else { return Ok(page) };
         if before.is_none() && !timeline.has_days()? {
             return Ok(DayPage { files: timeline.grid()?, ..page });
         }
@@ -181,14 +181,13 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
     let datetime = |name| ZonedTime::read(&params.text(name)?).ok_or_else(PageError::wrong);
     let since = datetime("since")?;
     let until = datetime("until")?;
+    let zone = params.zone()?.unwrap_or_else(|| since.zone());
     let before = params.position("from")?;
     let limit =
         params.text("most")?.parse().map_or(PAGE_ENTRIES, |limit: usize| limit.clamp(1, DAY_ENTRIES_MAX));
 
     let page = store.view(move |view| {
-        let Some(timeline) = Timeline::open(view, &name, since.utc_offset_s())? else {
-            return Ok(EntryPage::default());
-        };
+        let Some(timeline) = Timeline::open(view, &name, zone)? else { return Ok(EntryPage::default()) };
 
         let mut page = EntryPage::from(timeline.page(Some([&since, &until]), before.as_deref(), limit)?);
         [page.before, page.after] = timeline.around([&since, &until])?;
@@ -201,6 +200,9 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
 }
 
 /// Answers `/-/folder` with the files and subfolders of `in`, by name. Lists the buckets if `in` is empty.
+///
+/// Pages are in the order of the keys' bytes. With `whole`, a small folder comes in one page and in ascending
+/// order, so that the browser can sort it as people expect.
 pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     if params.text("in")?.is_empty() {
         let buckets = store.view(buckets).await?;
@@ -210,10 +212,15 @@ pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body
 
     let name = folder_name(params)?;
     let is_ascending = params.text("order")? == "up";
+    let wants_whole = !params.text("whole")?.is_empty();
     let from = params.position("from")?;
 
     let page = store.view(move |view| {
         let folder = Folder::open(view, name.as_bytes())?;
+        if wants_whole && let Some(page) = gallery::whole(view, &folder)? {
+            return Ok(page);
+        }
+
         let begin = folder.readable;
         let end = prefix_end(folder.readable);
         let from = from.as_deref();
@@ -245,13 +252,13 @@ struct FileResponse {
 pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let key = params.text("key")?;
     let head = store.head(&params.key()?).await?;
-    let offset_s = utc_offset_s(params)?;
+    let zone = params.zone()?.unwrap_or_default();
 
     let response = store.view(move |view| {
         let file = GalleryFile::of(view, key.as_bytes(), &head)?.ok_or(Error::NotFound)?;
         let album = file.album().to_owned();
 
-        let (has_day, [earlier, later]) = match Timeline::open(view, &album, offset_s)? {
+        let (has_day, [earlier, later]) = match Timeline::open(view, &album, zone)? {
             Some(timeline) => (
                 timeline.has_days()? && file.kind != FileType::Other && file.size > 0,
                 timeline.beside(&file)?,
@@ -262,6 +269,9 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
                 (false, [earlier, neighbour(view, &folder, &successor(key.as_bytes()), true)?])
             }
         };
+
+        // A camera's tile shows the earlier picture if this one cannot be shown.
+        let earlier = earlier.map(|earlier| earlier.with_arrival(view)).transpose()?;
 
         let bucket = view.bucket(key.split('/').next().unwrap_or_default())?;
         let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
@@ -311,14 +321,4 @@ fn buckets(view: View<'_>) -> store::Result<Vec<String>> {
 /// Returns the parameter `in`, which must end with a slash.
 fn folder_name(params: &Params<'_>) -> Result<String, PageError> {
     Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)
-}
-
-/// Returns how far the viewer's clock is ahead of UTC. The page sends that in minutes, as `ahead`.
-fn utc_offset_s(params: &Params<'_>) -> Result<i64, PageError> {
-    match &params.text("ahead")?[..] {
-        "" => Ok(0),
-        minutes => {
-            minutes.parse::<i16>().map(|minutes| i64::from(minutes) * 60).map_err(|_| PageError::wrong())
-        }
-    }
 }

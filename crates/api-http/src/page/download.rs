@@ -22,7 +22,7 @@ use s3s::{Body, dto::StreamingBlob};
 use serde::Serialize;
 use store::{
     Download, Error, Handle, Key, View,
-    gallery::{GalleryFile, ListingEntry, Timeline, ZonedTime},
+    gallery::{DisplayTime, GalleryFile, ListingEntry, Timeline, Zone, ZonedTime},
     now, optional, visible,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -56,8 +56,8 @@ struct ArchiveContents {
     folder: String,
     /// The archive's name, without `.zip`.
     title: String,
-    /// How far the viewer's clock is ahead of UTC.
-    utc_offset_s: i64,
+    /// The viewer's time zone.
+    zone: Zone,
     files: Vec<ArchiveFile>,
     /// Keys that HTTP cannot name. They are only listed in `MISSING`.
     bad_names: Vec<String>,
@@ -149,12 +149,12 @@ async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveCon
     let names = params.texts("name")?;
 
     let mut title = folder.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned();
-    let mut utc_offset_s = params.text("ahead")?.parse::<i16>().map_or(0, |minutes| i64::from(minutes) * 60);
+    let mut zone = params.zone()?;
     let mut span = None;
     if !since.is_empty() || !until.is_empty() {
         let read = |text| ZonedTime::read(text).ok_or_else(PageError::wrong);
         let [from, _] = span.insert([read(&since)?, read(&until)?]);
-        utc_offset_s = from.utc_offset_s();
+        zone.get_or_insert_with(|| from.zone());
         title = format!("{title} {}", since.split('T').next().unwrap_or_default());
     }
 
@@ -162,7 +162,8 @@ async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveCon
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let revisions = params.numbers("revisions")?;
 
-    let mut contents = ArchiveContents { folder, title, utc_offset_s, ..ArchiveContents::default() };
+    let zone = zone.unwrap_or_default();
+    let mut contents = ArchiveContents { folder, title, zone, ..ArchiveContents::default() };
     let listing = store.view(move |view| {
         let result = if !keys.is_empty() {
             contents.add_keys(view, &keys, &revisions)
@@ -196,7 +197,7 @@ impl ArchiveContents {
     /// Adds the files that the page shows for the day `span`, oldest first.
     fn add_day(&mut self, view: View<'_>, span: &[ZonedTime; 2]) -> Result<(), PageError> {
         let name = self.folder.clone();
-        let Some(timeline) = Timeline::open(view, &name, self.utc_offset_s)? else {
+        let Some(timeline) = Timeline::open(view, &name, self.zone.clone())? else {
             return Err(PageError::new(
                 ErrorCode::Changed,
                 "this folder is not sorted by day; reload the page",
@@ -241,12 +242,16 @@ impl ArchiveContents {
     }
 
     fn add_file(&mut self, file: GalleryFile) -> Result<(), PageError> {
-        let modified = file.time.map(|time| ModifiedTime {
-            local_s: time.local_ms(self.utc_offset_s).div_euclid(1_000),
-            utc_s: time.is_utc.then(|| time.local_ms(0).div_euclid(1_000)),
-        });
+        let modified = file.time.map(|time| self.modified_time(time));
         self.bytes += file.size;
         self.add(ArchiveFile { key: file.key, modified })
+    }
+
+    fn modified_time(&self, time: DisplayTime) -> ModifiedTime {
+        ModifiedTime {
+            local_s: self.zone.local_ms(time).div_euclid(1_000),
+            utc_s: time.is_utc.then(|| time.as_utc_ms().div_euclid(1_000)),
+        }
     }
 
     fn add(&mut self, item: ArchiveFile) -> Result<(), PageError> {
@@ -323,9 +328,9 @@ async fn send(
     if !missing.is_empty() {
         let sections: Vec<_> = missing.iter().map(|(cause, keys)| missing_section(*cause, keys)).collect();
         let text = sections.join("\n");
-        let now_s = (now().ms / 1_000).cast_signed();
-        let modified = ModifiedTime { local_s: now_s + contents.utc_offset_s, utc_s: Some(now_s) };
-        archive.start_file(paths.assign(MISSING), text.len() as u64, Some(modified))?;
+        let modified =
+            DisplayTime::of_unix_ms(now().ms.cast_signed()).map(|time| contents.modified_time(time));
+        archive.start_file(paths.assign(MISSING), text.len() as u64, modified)?;
         emit(archive.write(text.as_bytes())?).await?;
     }
 

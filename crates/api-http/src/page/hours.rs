@@ -20,11 +20,13 @@ pub async fn first_files(store: &Handle, params: &Params<'_>) -> Result<Response
     let album = params.text("in")?;
     let times: Option<Vec<_>> = params.texts("at")?.iter().map(|text| ZonedTime::read(text)).collect();
     let times = times.filter(|times| times.len() <= TIMES_MAX).ok_or_else(PageError::wrong)?;
+    let zone = params.zone()?;
 
     let files = store.view(move |view| {
         let mut firsts = Vec::new();
         for time in &times {
-            let Some(timeline) = Timeline::open(view, &album, time.utc_offset_s())? else { break };
+            let zone = zone.clone().unwrap_or_else(|| time.zone());
+            let Some(timeline) = Timeline::open(view, &album, zone)? else { break };
             let [_, first] = timeline.around([time, time])?;
             firsts.push(first);
         }

@@ -1,7 +1,7 @@
 //! The query parameters of the page's calls.
 
 use hyper::Uri;
-use store::Key;
+use store::{Key, gallery::Zone};
 
 use super::error::PageError;
 use crate::parse::percent::decoded;
@@ -42,6 +42,15 @@ impl<'a> Params<'a> {
     pub fn numbers(&self, name: &str) -> Result<Vec<u64>, PageError> {
         let text = self.text(name)?;
         text.split_terminator('.').map(|number| number.parse().map_err(|_| PageError::wrong())).collect()
+    }
+
+    /// Parses the viewer's time zone from `ahead` and `changes`; `None` if the call names none.
+    pub fn zone(&self) -> Result<Option<Zone>, PageError> {
+        let ahead = self.text("ahead")?;
+        if ahead.is_empty() {
+            return Ok(None);
+        }
+        Zone::read(&ahead, &self.text("changes")?).map(Some).ok_or_else(PageError::wrong)
     }
 
     /// Decodes a position in a listing, as [`position`] has encoded it; `None` if it is absent or empty.

@@ -13,19 +13,24 @@ use replica::{
 };
 pub use rules::media_container::{Read, reader};
 use rules::{
-    media::{Kind, is_ambiguous, is_sidecar, known_type, sniff},
+    media::{Kind, is_ambiguous, is_in_thumbnail_folder, is_sidecar, known_type, sniff},
     name_time::starts_with_date_folder,
 };
 
 pub use self::{
     times::{
-        RECORDING_TIME, VIDEO_TIME, credible_mtime_ms, is_plausible, keep_time, mtime_ns, time_of, with_mtime,
+        RECORDING_TIME, VIDEO_TIME, credible_mtime_ms, fresh_arrival_ms, is_plausible, keep_time, mtime_ns,
+        time_of, with_mtime,
     },
     values::{StoredValue, of_operation, of_stored, unread},
 };
 
 /// The header that marks a picture whose name and type do not say so. It is never served.
 pub const SIGNATURE: &str = "picture-signature";
+/// The header that marks a copy of a camera's clip, whose extension other files use too. It is never served.
+const CAMERA_CLIP: &str = "camera-clip";
+/// The folder with the kept copies of the cameras' files.
+const KEPT_CAMERAS: &str = "kept/cams/";
 /// How many bytes from the start of a file are enough to recognize its format.
 pub const SIGNATURE_BYTES: usize = 12;
 
@@ -40,6 +45,19 @@ pub fn decide(key: &[u8], metadata: &Metadata, read: Read<'_>) -> Option<Media> 
     Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, metadata) })
 }
 
+/// Returns `metadata` with the header that lets a camera's `.ts` clip stay a video when it is copied to
+/// `key`. `from` is the source's key and metadata.
+pub fn keep_kind((old_key, old): (&str, &Metadata), key: &str, mut metadata: Metadata) -> Metadata {
+    let needs_mark = is_ambiguous(key) && is_from_camera(old_key, old) && !is_camera_file(key);
+    metadata.set_header(CAMERA_CLIP, needs_mark.then(|| "1".to_owned()));
+    metadata
+}
+
+/// Returns whether a file is a camera's, a kept copy of one, or marked by [`keep_kind`].
+fn is_from_camera(key: &str, metadata: &Metadata) -> bool {
+    is_camera_file(key) || key.starts_with(KEPT_CAMERAS) || metadata.header(CAMERA_CLIP).is_some()
+}
+
 /// Tells pictures from videos by name, content type or first bytes. Returns `None` for other files, for other
 /// programs' thumbnails, and for keys without a folder.
 fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
@@ -47,7 +65,7 @@ fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
     let content_type = known_type(metadata.header("content-type"));
 
     let kind = match Kind::of(name, content_type) {
-        Some(_) if is_ambiguous(name) && content_type.is_none() && camera_name(key).is_none() => None,
+        Some(_) if is_ambiguous(name) && content_type.is_none() && !is_from_camera(key, metadata) => None,
         // `rusty-kv upload holiday/beach beach.jpg` leaves nothing but the bytes to go by.
         None if content_type.is_none() && !name.contains('.') => {
             let is_picture =
@@ -64,7 +82,7 @@ fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
 /// Returns whether the key is a camera's own thumbnail. Allsky keeps a small copy of each picture in
 /// `DAY/thumbnails/`.
 fn is_camera_thumbnail(key: &str) -> bool {
-    camera_name(key).is_some() && from_date_folder(key).is_some_and(|path| path.contains("/thumbnails/"))
+    is_camera_file(key) && from_date_folder(key).is_some_and(|path| is_in_thumbnail_folder(path.as_bytes()))
 }
 
 /// Returns the rest of a key, starting at the first folders that are exactly a date, such as `2026/12/20/`.
@@ -72,10 +90,18 @@ fn from_date_folder(key: &str) -> Option<&str> {
     key.match_indices('/').map(|(slash, _)| &key[slash + 1..]).find(|path| starts_with_date_folder(path))
 }
 
-/// Returns the prefix of a key that is its album, including the final slash. In `cams/` that is the camera's
-/// folder, and elsewhere the file's folder. It ends before the first folders that are a complete date.
+/// Returns the prefix of a key that is its album, including the final slash. In `cams/` and `kept/cams/`
+/// that is the camera's folder, and elsewhere the file's folder. It ends before the first folders that are a
+/// complete date.
 pub fn album_of(key: &str) -> &str {
-    let max_depth = if camera_name(key).is_some() { 2 } else { usize::MAX };
+    let max_depth = if is_camera_file(key) {
+        2
+    } else if key.starts_with(KEPT_CAMERAS) {
+        3
+    } else {
+        usize::MAX
+    };
+
     let mut end = 0;
     for (slash, _) in key.match_indices('/').take(max_depth) {
         end = slash + 1;
@@ -86,9 +112,9 @@ pub fn album_of(key: &str) -> &str {
     &key[..end]
 }
 
-/// Returns `NAME` for a key below `cams/NAME/`.
-fn camera_name(key: &str) -> Option<&str> {
-    Some(key.strip_prefix(CAMERA_BUCKET)?.strip_prefix('/')?.split_once('/')?.0)
+/// Returns whether a key is below `cams/NAME/`.
+pub fn is_camera_file(key: &str) -> bool {
+    key.split_once('/').is_some_and(|(bucket, path)| bucket == CAMERA_BUCKET && path.contains('/'))
 }
 
 #[cfg(test)]
@@ -101,6 +127,9 @@ mod tests {
             ("cams/yard/", "4K0123/2026-12-20/001/jpg/1.jpg"),
             ("cams/yard/", "thumbs/1.jpg"),
             ("cams/", "2026/12/20/1.jpg"),
+            ("kept/cams/yard/", "2026Y12M20D09H/1.mp4"),
+            ("kept/cams/", "1.jpg"),
+            ("kept/photos/rome/forum/", "1.jpg"),
             ("photos/2025/", "1.jpg"),
             ("photos/2025/07/", "1.jpg"),
             ("photos/2025-07-13 Wedding/", "1.jpg"),
@@ -117,12 +146,24 @@ mod tests {
         for (key, is_picture) in [
             ("cams/sky/20261120/thumbnails/1.jpg", false),
             ("cams/sky/images/2026/11/20/keogram/thumbnails/1.jpg", false),
+            ("cams/sky/20261120/Thumbs/1.jpg", false),
             ("cams/sky/20261120/thumbnails.jpg", true),
             ("cams/sky/thumbnails/1.jpg", true),
             ("cams/thumbnails/20261120/1.jpg", true),
             ("photos/20261120/thumbnails/1.jpg", true),
         ] {
             assert_eq!(decide(key.as_bytes(), &Metadata::default(), &unread).is_some(), is_picture, "{key}");
+        }
+    }
+
+    #[test]
+    fn only_a_cameras_clip_stays_a_video_wherever_it_is_moved() {
+        for (first, expected) in [("cams/yard/1.ts", Some(Kind::Video)), ("code/main.ts", None)] {
+            let mut metadata = Metadata::default();
+            for step in [first, "photos/a/1.ts", "kept/photos/a/1.ts"].windows(2) {
+                metadata = keep_kind((step[0], &metadata), step[1], Metadata::default());
+                assert_eq!(kind_of(step[1], &metadata, &unread), expected, "{first} as {}", step[1]);
+            }
         }
     }
 
@@ -136,7 +177,7 @@ mod tests {
         for key in ["a/1.HIF", "a/1.tiff", "a/1.NEF", "v1.5/beach"] {
             assert_eq!(kind(key, None, b"GIF89a"), Some(Kind::Picture), "{key}");
         }
-        for key in ["a/1.3gp", "a/00001.MTS", "cams/yard/1.ts"] {
+        for key in ["a/1.3gp", "a/00001.MTS", "cams/yard/1.ts", "kept/cams/yard/1.ts"] {
             assert_eq!(kind(key, None, b""), Some(Kind::Video), "{key}");
         }
         for key in

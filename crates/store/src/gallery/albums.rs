@@ -7,7 +7,9 @@ use node::media::album_of;
 use replica::state;
 use serde::Serialize;
 
-use super::{FileType, Folder, GalleryFile, Timeline, WrongClock, newest, parent, wrong_clock};
+use super::{
+    DisplayTime, FileType, Folder, GalleryFile, Timeline, WrongClock, Zone, newest, parent, wrong_clock,
+};
 use crate::{
     error::Result,
     keys::{common_prefix, prefix_end},
@@ -21,7 +23,7 @@ pub struct Album {
     /// The cover: the newest picture, or one shortly before if the newest cannot be shown. In an album
     /// without pictures, it is the last video.
     pub newest: GalleryFile,
-    /// Set if the camera's clock is wrong. `newest` then has the time of the last arrival.
+    /// Set if the camera's clock is wrong. `newest` then has the time of its write.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wrong_clock: Option<WrongClock>,
 }
@@ -52,18 +54,19 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) ->
         && folders.first().is_none_or(|first| first != readable)
     {
         let newest = newest::by_reading(view, &Folder { name: parent(readable), readable }, &is_media)?;
-        albums.extend(newest.map(|newest| Album {
-            folder: enclosing_album.to_owned(),
-            newest,
-            wrong_clock: None,
-        }));
+        if let Some(newest) = newest {
+            let newest = newest.with_arrival(view)?;
+            albums.push(Album { folder: enclosing_album.to_owned(), newest, wrong_clock: None });
+        }
     }
 
     for folder in folders.into_iter().filter_map(|folder| String::from_utf8(folder).ok()) {
         let Some(mut newest) = cover(view, &folder)? else { continue };
         let wrong_clock = wrong_clock(view, &folder)?;
-        newest.time = wrong_clock.map_or(newest.time, |clock| clock.written);
-        albums.push(Album { folder, newest, wrong_clock });
+        if wrong_clock.is_some() {
+            newest.time = DisplayTime::of_unix_ms(newest.metadata(view)?.written.ms.cast_signed());
+        }
+        albums.push(Album { folder, newest: newest.with_arrival(view)?, wrong_clock });
     }
     Ok(AlbumPage { albums, next })
 }
@@ -87,11 +90,14 @@ pub fn subalbums(view: View<'_>, folder: &Folder<'_>, max_items: usize) -> Resul
 /// album. Other albums use their timeline, because the order of `latest` ignores times before 2001.
 fn cover(view: View<'_>, name: &str) -> Result<Option<GalleryFile>> {
     let folder = Folder::open(view, name.as_bytes())?;
-    let latest = newest::cover(view, &folder)?;
-    match (latest, Timeline::open(view, name, 0)?) {
-        (latest, Some(timeline)) if !timeline.is_camera() => {
-            newest::unless_truncated(view, &folder, timeline.cover()?, |_| Ok(latest))
-        }
+    let timeline = Timeline::open(view, name, Zone::default())?;
+    if let Some(timeline) = timeline.as_ref().filter(|timeline| !timeline.is_camera()) {
+        return newest::unless_truncated(view, &folder, timeline.cover()?, |_| {
+            Ok(newest::cover(view, &folder)?.filter(|file| file.album() == name))
+        });
+    }
+
+    match (newest::cover(view, &folder)?, timeline) {
         (Some(file), timeline) if timeline.is_none() || file.album() == name => Ok(Some(file)),
         (_, Some(timeline)) => timeline.cover(),
         (_, None) => newest::by_reading(view, &folder, &is_media),

@@ -22,14 +22,11 @@ const BEHIND_MAX_MS: u64 = DAY_MS;
 /// The longest time for which a camera is assumed to keep a picture before it sends it.
 const BACKLOG_MAX_MS: u64 = 365 * DAY_MS;
 
-/// The two times that show a camera's clock to be wrong.
+/// The finding that a camera's clock is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct WrongClock {
     /// The time under which the camera's newest picture is listed.
     pub time: DisplayTime,
-    /// When that picture was written.
-    #[serde(skip)]
-    pub written: Option<DisplayTime>,
 }
 
 /// Checks the clock of the camera with this folder. Returns `None` if the clock seems right, if the folder is
@@ -43,7 +40,7 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
     let search = PictureSearch { view, is_wanted: &|_, _| true, examined_max: EXAMINED_MAX };
     let Some((picture, file)) = search.in_folder(folder.as_bytes())?.newest else { return Ok(None) };
     let Some(time) = file.time else { return Ok(None) };
-    let listed_ms = time.local_ms(0);
+    let listed_ms = time.as_utc_ms();
     if gap_ms(listed_ms, picture.written.ms) <= BEHIND_MAX_MS {
         return Ok(None);
     }
@@ -57,8 +54,7 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
         || cannot_be_backlog(&picture, listed_ms)
             && search.last_at_pace(camera, list, 0, &keeps_pace)?.is_some();
 
-    let written = DisplayTime::of_unix_ms(picture.written.ms.cast_signed());
-    Ok(is_wrong.then_some(WrongClock { time, written }))
+    Ok(is_wrong.then_some(WrongClock { time }))
 }
 
 /// Like [`wrong_clock`], for the node's own checks, which may read everything.

@@ -9,6 +9,8 @@ use replica::state::FileTime;
 use serde::{Serialize, Serializer};
 use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
 
+use super::Zone;
+
 /// The supported years. Browsers read only years of four digits in the usual format.
 const YEARS: RangeInclusive<i32> = 1_000..=9_999;
 
@@ -54,9 +56,9 @@ impl ZonedTime {
         Some(ZonedTime { local: without_offset(time)?, in_utc: of_unix(time.unix_timestamp())? })
     }
 
-    /// How far local time is ahead of UTC.
-    pub fn utc_offset_s(&self) -> i64 {
-        (self.local - self.in_utc).whole_seconds()
+    /// Returns a zone that always has the offset of this time.
+    pub fn zone(&self) -> Zone {
+        Zone::fixed((self.local - self.in_utc).whole_seconds())
     }
 }
 
@@ -76,10 +78,9 @@ impl DisplayTime {
         Some(DisplayTime { datetime, ms: ms.rem_euclid(1_000) as u16, is_utc: true })
     }
 
-    /// Returns the milliseconds since 1970 on the clock of a viewer who is `utc_offset_s` ahead of UTC.
-    pub fn local_ms(&self, utc_offset_s: i64) -> i64 {
-        let utc_offset_s = if self.is_utc { utc_offset_s } else { 0 };
-        (self.datetime.as_utc().unix_timestamp() + utc_offset_s) * 1_000 + i64::from(self.ms)
+    /// Returns the milliseconds since 1970. A time without a zone is read as if it were in UTC.
+    pub fn as_utc_ms(&self) -> i64 {
+        self.datetime.as_utc().unix_timestamp() * 1_000 + i64::from(self.ms)
     }
 }
 
@@ -122,11 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn times_in_utc_and_on_the_wall_are_compared_by_the_viewers_clock() {
+    fn only_times_in_utc_have_a_suffix() {
         let utc = DisplayTime::of_unix_ms(1_797_759_492_345).unwrap();
         let wall = DisplayTime { is_utc: false, ..utc };
         assert_eq!((&*utc.to_string(), &*wall.to_string()), ("2026-12-20T09:38:12Z", "2026-12-20T09:38:12"));
-        assert_eq!(utc.local_ms(3_600) - wall.local_ms(3_600), 3_600_000);
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
         let expected = ("2026-12-20T00:00:00".to_owned(), "2026-12-19T23:00:00".to_owned());
         assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
         assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");
-        assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().utc_offset_s(), -12_600);
+        assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().zone(), Zone::fixed(-12_600));
 
         for wrong in [
             "",

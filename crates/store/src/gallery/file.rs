@@ -20,6 +20,10 @@ pub struct GalleryFile {
     /// Whether the file's name includes the time of day.
     pub is_dated: bool,
     pub kind: FileType,
+    /// When the file arrived, if a camera's tile shows that instead of `time`; see
+    /// [`GalleryFile::with_arrival`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub arrived: Option<DisplayTime>,
     /// The length of the prefix of `key` that is its [`GalleryFile::album`].
     #[serde(skip)]
     album_bytes: usize,
@@ -70,6 +74,7 @@ impl GalleryFile {
                     time,
                     is_dated,
                     kind: FileType::Other,
+                    arrived: None,
                     album_bytes,
                 }
             }
@@ -81,7 +86,24 @@ impl GalleryFile {
         let kind = if media.is_video { FileType::Video } else { FileType::Picture };
         let time = DisplayTime::of(media.time);
         let album_bytes = media.album_bytes.into();
-        GalleryFile { key, size, revision, time, is_dated: media.is_dated, kind, album_bytes }
+        GalleryFile { key, size, revision, time, is_dated: media.is_dated, kind, arrived: None, album_bytes }
+    }
+
+    /// Sets `arrived` if the file is a camera's, and its time has no zone and may be that of its arrival.
+    /// Otherwise the age of a fresh picture would depend on the zones of the camera and of the viewer.
+    pub fn with_arrival(mut self, view: View<'_>) -> Result<GalleryFile> {
+        if let Some(time) = self.time.filter(|time| !time.is_utc)
+            && media::is_camera_file(&self.key)
+        {
+            let arrival_ms = media::fresh_arrival_ms(time.as_utc_ms(), &self.metadata(view)?);
+            self.arrived = arrival_ms.and_then(DisplayTime::of_unix_ms);
+        }
+        Ok(self)
+    }
+
+    /// Reads the file's metadata, which is empty if the file has just been deleted.
+    pub(super) fn metadata(&self, view: View<'_>) -> Result<Metadata> {
+        Ok(state::head(view.state, self.key.as_bytes())?.and_then(|head| head.metadata).unwrap_or_default())
     }
 
     /// Returns the folder of the file's camera or album.

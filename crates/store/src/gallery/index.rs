@@ -10,8 +10,9 @@
 use std::cmp::Reverse;
 
 use replica::state::{self, CameraTotals, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
+use rules::media::is_in_thumbnail_folder;
 
-use super::{DisplayTime, FileType, Folder, GalleryFile};
+use super::{DisplayTime, FileType, Folder, GalleryFile, parent};
 use crate::{error::Result, view::View};
 
 /// The maximum number of cameras in a folder for which the totals count as complete.
@@ -43,6 +44,30 @@ pub(super) fn cameras_in(view: View<'_>, folder: &[u8]) -> Result<(TotalsByCamer
     let is_complete = cameras.len() <= FOLDERS_MAX;
     cameras.sort_by_key(|(_, totals)| Reverse(totals.last_write.ms));
     Ok((cameras, is_complete))
+}
+
+/// How much a picture counts for the newest one of a folder, the least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    /// It is below a subfolder such as `thumbs/`.
+    Thumbnail,
+    /// It is in another subfolder, and in no date folder.
+    Other,
+    /// It is in the folder itself, or in a date folder at any depth.
+    Own,
+}
+
+impl Rank {
+    /// Ranks a key below `folder`.
+    pub fn of(folder: &[u8], key: &[u8]) -> Rank {
+        if is_in_thumbnail_folder(&key[folder.len()..]) {
+            Rank::Thumbnail
+        } else if parent(key) == folder || camera_of(key) != parent(key) {
+            Rank::Own
+        } else {
+            Rank::Other
+        }
+    }
 }
 
 /// A search for the newest picture that `is_wanted` accepts.
@@ -85,20 +110,45 @@ impl NewestPicture {
 }
 
 impl PictureSearch<'_> {
-    /// Finds the newest of a folder's own pictures, including those in its date folders. Only if it has none
-    /// are its other subfolders searched: many cameras create one with their serial number.
+    /// Finds the newest of a folder's own pictures, and of those in subfolders that contain date folders:
+    /// many cameras create such a subfolder with their serial number. If the folder has no pictures of its
+    /// own, all subfolders count. Thumbnails count only if there is nothing else.
     pub fn in_folder(&self, folder: &[u8]) -> Result<NewestPicture> {
         let mut result = self.in_camera(folder)?;
-        if result.newest.is_none() && !result.gave_up {
-            for (camera, _) in cameras_in(self.view, folder)?.0.iter().take(SEARCHED_MAX) {
-                // Arrival times are comparable only within one camera, so convert to the boards' clocks.
-                let taken_by_ms = |picture: &Picture| {
-                    picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms())
-                };
+        if result.gave_up {
+            return Ok(result);
+        }
+
+        let has_own = result.newest.is_some();
+        let cameras = cameras_in(self.view, folder)?.0.into_iter().map(|(camera, _)| camera);
+        let (thumbnails, others): (Vec<_>, Vec<_>) = cameras
+            .filter(|camera| camera != folder)
+            .partition(|camera| Rank::of(folder, camera) == Rank::Thumbnail);
+
+        // Arrival times are comparable only within one camera, so convert to the boards' clocks.
+        let taken_by_ms =
+            |picture: &Picture| picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms());
+        for camera in others.iter().take(SEARCHED_MAX) {
+            if !has_own || self.has_date_folders(camera)? {
+                result.keep_later(self.in_camera(camera)?.newest, taken_by_ms);
+            }
+        }
+        if result.newest.is_none() {
+            for camera in thumbnails.iter().take(SEARCHED_MAX) {
                 result.keep_later(self.in_camera(camera)?.newest, taken_by_ms);
             }
         }
         Ok(result)
+    }
+
+    /// Returns whether any of a camera's lists ends with a picture in a date folder.
+    fn has_date_folders(&self, camera: &[u8]) -> Result<bool> {
+        for list in [PictureList::Local, PictureList::Undated, PictureList::Utc] {
+            if self.last_before(camera, list, None)?.is_some_and(|entry| parent(&entry.key) != camera) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Finds the newest picture of one camera.

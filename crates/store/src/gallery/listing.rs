@@ -12,6 +12,8 @@ const SCAN_ITEMS: usize = 64;
 /// The maximum number of keys that one page leaves out. At this limit the page ends early, even if it is
 /// empty.
 const SKIPPED_MAX: usize = 1_000;
+/// The maximum number of entries of a folder that is listed at once.
+const WHOLE_ENTRIES_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
@@ -47,6 +49,11 @@ pub fn backwards(
     max_items: usize,
 ) -> Result<ListingPage> {
     page(view, folder.list(view)?.starting_at(from).before(end).reversed(), max_items)
+}
+
+/// Returns all entries of a folder, for a caller that sorts them; `None` if there are too many.
+pub fn whole(view: View<'_>, folder: &Folder<'_>) -> Result<Option<ListingPage>> {
+    Ok(Some(page(view, folder.list(view)?, WHOLE_ENTRIES_MAX)?).filter(|page| page.next.is_none()))
 }
 
 fn page(view: View<'_>, dir: FolderIter<'_>, max_items: usize) -> Result<ListingPage> {
@@ -111,6 +118,15 @@ mod tests {
         down.reverse();
 
         (up, down)
+    }
+
+    #[test]
+    fn only_a_small_folder_is_listed_whole() {
+        for (files, listed) in [(WHOLE_ENTRIES_MAX, Some(WHOLE_ENTRIES_MAX)), (WHOLE_ENTRIES_MAX + 1, None)] {
+            let store = Fixture::named((0..files).map(|number| format!("cams/{number}.txt")));
+            let page = whole(store.view(), &Folder { name: b"cams/", readable: b"cams/" }).unwrap();
+            assert_eq!(page.map(|page| page.entries.len()), listed);
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use replica::state::{self, Head, camera_of};
 
 use super::{
     FileType, Folder, GalleryFile,
-    index::{self, PictureSearch},
+    index::{self, PictureSearch, Rank},
 };
 use crate::{error::Result, handle::Handle, truncation, view::View};
 
@@ -73,8 +73,8 @@ pub(super) fn unless_truncated(
     // If a camera keeps overwriting one key, its previous picture is gone, and `earlier` is unrelated.
     let is_overwritten = meta.created < meta.modified && earlier.revision < meta.created;
     // Folders such as `thumbs/` do not count beside a camera's own pictures.
-    let is_own = |file: &GalleryFile| camera_of(file.key.as_bytes()) == folder.name;
-    let is_predecessor = !is_overwritten && (is_own(&earlier) || !is_own(&last));
+    let rank = |file: &GalleryFile| Rank::of(folder.name, file.key.as_bytes());
+    let is_predecessor = !is_overwritten && rank(&earlier) >= rank(&last);
     let is_complete = head(&earlier)?.is_some_and(|head| !is_truncated(&head));
     Ok(Some(if is_predecessor && is_complete { earlier } else { last }))
 }
@@ -122,7 +122,7 @@ pub(super) fn by_reading(
     folder: &Folder<'_>,
     is_wanted: &dyn Fn(&GalleryFile) -> bool,
 ) -> Result<Option<GalleryFile>> {
-    let order = |file: &GalleryFile| (file.time.map(|time| time.local_ms(0)), file.revision);
+    let order = |file: &GalleryFile| (file.time.map(|time| time.as_utc_ms()), file.revision);
     let mut newest = None::<GalleryFile>;
     let mut entries = view.list_dir(folder.name, b"")?.reversed();
 

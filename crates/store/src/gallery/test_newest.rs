@@ -240,7 +240,7 @@ fn implausible_name_shows_the_time_of_its_write() {
 }
 
 #[test]
-fn subfolders_count_only_without_own_pictures() {
+fn plain_subfolders_count_only_without_own_pictures() {
     let fixture = indexed();
     let dahua = "cams/a/4K0123/2026-12-20/001/jpg/09/38/12[M][0@0][0].jpg";
     fixture.apply([store(dahua, NOW_S), store("cams/a/old/20200101_120000.jpg", NOW_S + 1)]);
@@ -250,6 +250,63 @@ fn subfolders_count_only_without_own_pictures() {
     assert_eq!(latest(&fixture, "cams/b/").as_deref(), Some("cams/b/1.jpg"));
     assert_eq!(latest(&fixture, "cams/a/4K0123/2026-12-20/001/jpg/09/38/").as_deref(), Some(dahua));
     assert_eq!(latest(&fixture, "cams/c/"), None);
+}
+
+#[test]
+fn subfolder_with_date_folders_competes_with_own_pictures() {
+    let fixture = indexed();
+    let test = "cams/a/2026-12-20T09-38-12.000Z.jpg";
+    let dahua = |second| format!("cams/a/4K0123/2026-12-20/001/jpg/10/38/{second}[M].jpg");
+    let assert_newest = |key: &str| {
+        assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some(key));
+        assert_eq!(tile(&fixture, "cams/a/").as_deref(), Some(key));
+    };
+
+    fixture.apply([store(&dahua(10), NOW_S - 2), store(test, NOW_S)]);
+    assert_newest(test);
+    fixture.apply([store(&dahua(13), NOW_S + 1), store(&dahua(14), NOW_S + 2)]);
+    assert_newest(&dahua(14));
+    fixture.apply([store_truncated(&dahua(15), NOW_S + 3)]);
+    assert_newest(&dahua(14));
+
+    for folder in [
+        "snap",
+        "thumbs/2026-12-20",
+        "4K0123/Thumbnails/2026/12/20",
+        "2026-12-20/thumbs",
+        "thumbs/a/20261220",
+    ] {
+        fixture.apply([store(&format!("cams/a/{folder}/113812.jpg"), NOW_S + 9)]);
+        assert_newest(&dahua(14));
+    }
+}
+
+#[test]
+fn thumbnails_count_only_if_there_is_nothing_else() {
+    let fixture = indexed();
+    fixture.apply([store("cams/a/thumbs/1.jpg", NOW_S + 1)]);
+    assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some("cams/a/thumbs/1.jpg"));
+    for write in [store, store_truncated] {
+        fixture.apply([write("cams/a/snap/1.jpg", NOW_S)]);
+        assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some("cams/a/snap/1.jpg"));
+    }
+}
+
+#[test]
+fn fresh_picture_without_a_zone_has_its_arrival_on_a_cameras_tile() {
+    let arrived = |folder: &str, scheme, ahead_s| {
+        let fixture = indexed();
+        fixture.apply([store(&format!("{folder}{}", name(scheme, NOW_S + ahead_s, 1)), NOW_S)]);
+        let album = albums(fixture.view(), b"", b"", 1).unwrap().albums.remove(0);
+        album.newest.arrived.map(|time| time.as_utc_ms() / 1_000)
+    };
+
+    for ahead_s in [-14 * HOUR_S, 0, 14 * HOUR_S] {
+        assert_eq!(arrived("cams/a/", 0, ahead_s), Some(NOW_S));
+    }
+    assert_eq!(arrived("cams/a/", 0, -14 * HOUR_S - 1), None);
+    assert_eq!(arrived("cams/a/", UTC_SCHEME, -HOUR_S), None);
+    assert_eq!(arrived("kept/cams/a/", 0, 0), None);
 }
 
 #[test]

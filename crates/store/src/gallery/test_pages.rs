@@ -9,7 +9,7 @@ use replica::{
     state::{self, AccessRole, BucketChange},
 };
 
-use super::{Folder, GalleryFile, ListingEntry, Timeline, ZonedTime, albums, datetime, subalbums};
+use super::{Folder, GalleryFile, ListingEntry, Timeline, Zone, ZonedTime, albums, datetime, subalbums};
 use crate::fixture::{Fixture, photograph};
 
 /// 2026-12-20T09:38:12Z
@@ -103,14 +103,44 @@ fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -
     Some(Operation::Move { from: key(&from), revision, key: key(&to), condition, metadata })
 }
 
-/// Browses all albums as the web page does, and returns the album, day and key of each file. The viewer's
-/// clock is `offset_now_s` ahead of UTC, and was `offset_then_s` ahead when the pictures were taken.
-fn browse(
-    fixture: &Fixture,
-    offset_now_s: i64,
-    offset_then_s: i64,
-    max_items: usize,
-) -> Vec<(String, i64, String)> {
+/// A viewer whose clock changed once, at noon in UTC on the day before `NOW_S`.
+#[derive(Clone, Copy)]
+struct Viewer {
+    offset_before_s: i64,
+    offset_after_s: i64,
+}
+
+impl Viewer {
+    const CHANGE_S: i64 = NOW_S / DAY_S * DAY_S - DAY_S / 2;
+
+    fn zone(self) -> Zone {
+        let change = format!("{}_{}", Self::CHANGE_S / 60, self.offset_before_s / 60);
+        Zone::read(&(self.offset_after_s / 60).to_string(), &change).unwrap()
+    }
+
+    /// Returns what the viewer's clock shows for a time of the model, and whether it shows that for the
+    /// second time.
+    fn clock(self, time: Option<(i64, bool)>) -> (i64, bool) {
+        match time {
+            Some((at, true)) if at < Self::CHANGE_S => (at + self.offset_before_s, false),
+            Some((at, true)) => {
+                let local_s = at + self.offset_after_s;
+                (local_s, local_s < Self::CHANGE_S + self.offset_before_s)
+            }
+            _ => (time.map_or(0, |(at, _)| at), false),
+        }
+    }
+
+    fn midnight(self, day: i64) -> ZonedTime {
+        let is_before = day * DAY_S < Self::CHANGE_S + self.offset_before_s;
+        let offset_s = if is_before { self.offset_before_s } else { self.offset_after_s };
+        let [local, in_utc] = [0, offset_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
+        ZonedTime { local, in_utc }
+    }
+}
+
+/// Browses all albums as the web page does, and returns the album, day and key of each file.
+fn browse(fixture: &Fixture, viewer: Viewer, max_items: usize) -> Vec<(String, i64, String)> {
     let view = fixture.view();
     let mut folders = Vec::new();
     let mut files = Vec::new();
@@ -123,24 +153,17 @@ fn browse(
     }
 
     for folder in &folders {
-        let open = |offset_s| Timeline::open(view, folder, offset_s).unwrap().unwrap();
-        let day_of = |file: &GalleryFile| {
-            file.time.map_or(0, |time| time.local_ms(offset_then_s).div_euclid(DAY_S * 1_000))
-        };
+        let zone = viewer.zone();
+        let timeline = Timeline::open(view, folder, zone.clone()).unwrap().unwrap();
+        let day_of =
+            |file: &GalleryFile| file.time.map_or(0, |time| zone.local_ms(time).div_euclid(DAY_S * 1_000));
 
         // Collect the album's days, the newest first.
         let mut days = Vec::new();
         let mut before = None;
         loop {
-            let (page, next) = open(offset_now_s).days(before.as_deref(), max_items.min(30)).unwrap();
-            for day in page {
-                let mut new: Vec<i64> =
-                    [&day.first, &day.last].into_iter().chain(&day.others).map(day_of).collect();
-                new.sort_by_key(|day| -day);
-                new.dedup();
-                new.retain(|day| !days.contains(day));
-                days.extend(new);
-            }
+            let (page, next) = timeline.days(before.as_deref(), max_items.min(30)).unwrap();
+            days.extend(page.iter().map(|day| day_of(&day.noon)));
             before = next;
             if before.is_none() {
                 break;
@@ -150,12 +173,7 @@ fn browse(
         // Page through each day, and check the links to the next later file.
         let mut later: Option<GalleryFile> = None;
         for day in days {
-            let [since, until] = [day, day + 1].map(|day| {
-                let [local, in_utc] =
-                    [0, offset_then_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
-                ZonedTime { local, in_utc }
-            });
-            let timeline = open(offset_then_s);
+            let [since, until] = [day, day + 1].map(|day| viewer.midnight(day));
             let mut before = None;
             assert_eq!(timeline.around([&since, &until]).unwrap()[1], later);
 
@@ -182,12 +200,18 @@ fn browse(
 }
 
 /// Computes from the model the result that `browse` must have.
-fn expected(model: &Model, offset_s: i64) -> Vec<(String, i64, String)> {
-    let local_s =
-        |time: Option<(i64, bool)>| time.map_or(0, |(at, is_utc)| at + i64::from(is_utc) * offset_s);
-    let mut files: Vec<_> = model.iter().map(|(key, (album, time))| (*album, local_s(*time), key)).collect();
-    files.sort_by(|a, b| a.0.cmp(b.0).then((b.1, b.2).cmp(&(a.1, a.2))));
-    files.into_iter().map(|(album, at, key)| (album.to_owned(), at.div_euclid(DAY_S), key.clone())).collect()
+fn expected(model: &Model, viewer: Viewer) -> Vec<(String, i64, String)> {
+    // The second pass of a repeated hour follows the whole first pass.
+    let order = |(at, is_repeated): (i64, bool)| {
+        (if is_repeated { Viewer::CHANGE_S + viewer.offset_before_s - 1 } else { at }, is_repeated, at)
+    };
+    let mut files: Vec<_> =
+        model.iter().map(|(key, (album, time))| (*album, viewer.clock(*time), key)).collect();
+    files.sort_by(|a, b| a.0.cmp(b.0).then((order(b.1), b.2).cmp(&(order(a.1), a.2))));
+    let listed = |(album, (at, _), key): (&str, (i64, bool), &String)| {
+        (album.to_owned(), at.div_euclid(DAY_S), key.clone())
+    };
+    files.into_iter().map(listed).collect()
 }
 
 fn with_buckets(level: u32) -> Fixture {
@@ -225,10 +249,11 @@ fn every_picture_is_on_its_day_exactly_once() {
             }
         }
 
-        let now_s = random.i64(-48..=56) * 900;
-        let then_s = now_s + random.i64(-1..=1) * 3_600;
+        // In these zones, the clock does not change at midnight.
+        let offset_before_s = random.i64(-40..=40) * 900;
+        let viewer = Viewer { offset_before_s, offset_after_s: offset_before_s + random.i64(-1..=1) * 3_600 };
         let max_items = if size > 1_000 { 500 } else { [1, 7, 60][random.usize(..3)] };
-        assert!(browse(&fixture, now_s, then_s, max_items) == expected(&model, then_s), "seed {seed}");
+        assert!(browse(&fixture, viewer, max_items) == expected(&model, viewer), "seed {seed}");
     }
 }
 
@@ -251,7 +276,7 @@ fn access_key_sees_only_its_part() {
             matches!(&found[..], [one] if one.folder == album && one.newest.key.starts_with(prefix)),
             "{found:?}"
         );
-        assert!(Timeline::open(fixture.view(), album, 0).unwrap().is_none());
+        assert!(Timeline::open(fixture.view(), album, Zone::default()).unwrap().is_none());
     }
 }
 
@@ -274,7 +299,7 @@ fn large_albums_and_cameras_have_days() {
             in_bucket: true,
         }));
 
-        let timeline = Timeline::open(fixture.view(), album, 0).unwrap().unwrap();
+        let timeline = Timeline::open(fixture.view(), album, Zone::default()).unwrap().unwrap();
         assert_eq!(timeline.has_days().unwrap(), has_days, "{files}");
         assert!(has_days || timeline.grid().unwrap().len() == files, "{files}");
         assert_eq!(timeline.days(None, 1).unwrap().0[0].count, count, "{files}");

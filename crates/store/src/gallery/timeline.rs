@@ -7,7 +7,7 @@
 use replica::state::{self, SortKey};
 use serde::Serialize;
 
-use super::{FileType, GalleryFile, ListingEntry, ListingPage, ZonedTime, newest};
+use super::{FileType, GalleryFile, ListingEntry, ListingPage, Zone, ZonedTime, newest};
 use crate::{error::Result, keys::successor, view::View};
 
 const DAY_MS: i64 = 86_400_000;
@@ -22,14 +22,14 @@ const COUNTED_FILES_MAX: usize = 300;
 /// A bound beyond every file's time, to which a time zone's offset can be added without overflow.
 const FOREVER_MS: i64 = i64::MAX / 2;
 
-/// One album, for a viewer whose clock is `utc_offset_s` ahead of UTC.
+/// One album, for a viewer in `zone`.
 pub struct Timeline<'a> {
     view: View<'a>,
     album: &'a str,
-    utc_offset_s: i64,
+    zone: Zone,
 }
 
-/// The files that represent one day. The day's bounds follow the viewer's present offset from UTC.
+/// The files that represent one day on the viewer's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DaySummary {
     pub first: GalleryFile,
@@ -37,11 +37,6 @@ pub struct DaySummary {
     /// and then to `last`.
     pub noon: GalleryFile,
     pub last: GalleryFile,
-    /// The day's first and last files on the lists that `first` and `last` are not from. The viewer's offset
-    /// may have been different on that day; from the ends of both lists, the page can still find all days
-    /// with files.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub others: Vec<GalleryFile>,
     /// The number of files; `None` for a camera, and above `COUNTED_FILES_MAX`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<usize>,
@@ -54,11 +49,11 @@ struct ScanRange([[SortKey; 2]; 2]);
 impl<'a> Timeline<'a> {
     /// Opens an album's timeline. Returns `None` if the index is incomplete, the folder is not an album, or
     /// the principal may read only a part of it.
-    pub fn open(view: View<'a>, album: &'a str, utc_offset_s: i64) -> Result<Option<Timeline<'a>>> {
+    pub fn open(view: View<'a>, album: &'a str, zone: Zone) -> Result<Option<Timeline<'a>>> {
         let is_listed = view.readable(album.as_bytes())? == album.as_bytes()
             && state::has_albums(view.state)?
             && state::album_size(view.state, album.as_bytes())? > 0;
-        Ok(is_listed.then_some(Timeline { view, album, utc_offset_s }))
+        Ok(is_listed.then_some(Timeline { view, album, zone }))
     }
 
     /// Returns the number of files in the album.
@@ -112,10 +107,12 @@ impl<'a> Timeline<'a> {
 
     /// Returns the files just before and after `file`, which need not be on the timeline itself.
     pub fn beside(&self, file: &GalleryFile) -> Result<[Option<GalleryFile>; 2]> {
-        let ms = file.time.map_or(0, |time| time.local_ms(self.utc_offset_s));
         let name = file.key.as_bytes().get(self.album.len()..).unwrap_or_default();
-        let earlier = self.range((-FOREVER_MS, Vec::new()), (ms, name.to_vec()));
-        let later = self.range((ms, successor(name)), (FOREVER_MS, Vec::new()));
+        let in_index = (file.time.map_or(0, |time| time.as_utc_ms()), name.to_vec());
+        let (ms, name) = self.to_local(in_index, file.time.is_some_and(|time| time.is_utc));
+
+        let later = self.range((ms, successor(&name)), (FOREVER_MS, Vec::new()));
+        let earlier = self.range((-FOREVER_MS, Vec::new()), (ms, name));
         Ok([self.first(&earlier, true)?, self.first(&later, false)?])
     }
 
@@ -130,17 +127,14 @@ impl<'a> Timeline<'a> {
         let mut end_ms = before.and_then(decode_position).map_or(FOREVER_MS, |(ms, _)| ms);
         loop {
             // The last file before `end_ms` determines the next day, which skips days without files.
-            let mut lasts = self.scan(&self.between(-FOREVER_MS, end_ms), true, 1)?.into_iter();
-            let Some(((last_ms, _), last)) = lasts.next() else { return Ok((days, None)) };
+            let last = self.scan(&self.between(-FOREVER_MS, end_ms), true, 1)?.into_iter().next();
+            let Some(((last_ms, _), last)) = last else { return Ok((days, None)) };
             if days.len() == max_items {
                 return Ok((days, Some(encode_position(&(end_ms, Vec::new())))));
             }
 
             let midnight = last_ms.div_euclid(DAY_MS) * DAY_MS;
-            let mut firsts = self.scan(&self.between(midnight, end_ms), false, 1)?.into_iter();
-            let first = firsts.next().map_or_else(|| last.clone(), |(_, file)| file);
-            let others =
-                lasts.chain(firsts).filter(|((ms, _), _)| *ms >= midnight).map(|(_, file)| file).collect();
+            let first = self.first(&self.between(midnight, end_ms), false)?.unwrap_or_else(|| last.clone());
 
             let noon_ms = (midnight + DAY_MS / 2).min(end_ms);
             let noon = match self.first_picture(&self.between(noon_ms, end_ms), false)? {
@@ -149,7 +143,7 @@ impl<'a> Timeline<'a> {
             };
 
             let count = self.count(&self.between(midnight, end_ms))?;
-            days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others, count });
+            days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, count });
             end_ms = midnight;
         }
     }
@@ -199,18 +193,19 @@ impl<'a> Timeline<'a> {
         for (is_utc, [from, end]) in [false, true].into_iter().zip(lists) {
             let list = (self.album.as_bytes(), is_utc);
             for item in state::timeline(self.view.state, list, [from, end], is_reversed, max_items)? {
-                let (ms, name) = item.sort_key;
-                let key = format!("{}{}", self.album, String::from_utf8_lossy(&name));
-                let local_ms = ms + if is_utc { self.utc_offset_s * 1_000 } else { 0 };
-                files.push((
-                    (local_ms, name),
-                    GalleryFile::of_media(key, item.size, item.revision, &item.media),
-                ));
+                let key = format!("{}{}", self.album, String::from_utf8_lossy(&item.sort_key.1));
+                let file = GalleryFile::of_media(key, item.size, item.revision, &item.media);
+                files.push((self.to_local(item.sort_key, is_utc), file));
             }
         }
 
         files.sort_by(|(a, _), (b, _)| if is_reversed { b.cmp(a) } else { a.cmp(b) });
         Ok(files)
+    }
+
+    /// Converts a sort key from one of the two lists to the viewer's local time.
+    fn to_local(&self, sort_key: SortKey, is_utc: bool) -> SortKey {
+        if is_utc { self.zone.to_local(sort_key) } else { sort_key }
     }
 
     fn between(&self, from_ms: i64, end_ms: i64) -> ScanRange {
@@ -219,7 +214,7 @@ impl<'a> Timeline<'a> {
 
     /// Converts bounds in the viewer's local time to bounds on both lists.
     fn range(&self, from: SortKey, end: SortKey) -> ScanRange {
-        let in_utc = [&from, &end].map(|(ms, name)| (ms - self.utc_offset_s * 1_000, name.clone()));
+        let in_utc = [&from, &end].map(|bound| self.zone.to_utc(bound));
         ScanRange([[from, end], in_utc])
     }
 

@@ -12,13 +12,14 @@ use time::{Date, PrimitiveDateTime, Time};
 pub use self::location::TABLE_MAX_BYTES;
 use crate::segments::{self, APP1, SCAN};
 
-/// How much [`taken`] reads of a file, or of the EXIF data that it points to.
+/// How much [`taken`] reads of a file, or of the EXIF data or the directory that the file points to.
 /// Cameras write the time within the first few KiB.
 pub const BEGINNING_BYTES: usize = 64 << 10;
 
 /// Precedes the TIFF header in JPEG and HEIF, and sometimes in WebP.
 const EXIF_LABEL: &[u8] = b"Exif\0\0";
 const ENTRY_BYTES: usize = 12;
+const TIME_BYTES: usize = "2026:12:20 09:38:12".len();
 const ORIENTATION: u16 = 0x0112;
 /// The tag that points to the directory with the times.
 const EXIF_DIRECTORY: u16 = 0x8769;
@@ -36,25 +37,22 @@ pub fn taken(file: &[u8]) -> Option<PrimitiveDateTime> {
 /// Like [`taken`], for a file that is not in memory.
 pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
     let start = read(0, BEGINNING_BYTES);
+    let time_in = |exif: &[u8]| time_in_tiff(&reader(exif));
     let time_at = |range| {
         let exif = beginning(read, range, BEGINNING_BYTES);
-        time_in(Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(&exif))?)
+        time_in(exif.strip_prefix(EXIF_LABEL).unwrap_or(&exif))
     };
 
     match Format::of(&start)? {
-        Format::Jpeg => time_in(Tiff::new(of_jpeg(&start)?)?),
+        Format::Jpeg => time_in(of_jpeg(&start)?),
         Format::Png => time_in(tiff_after(&start, b"eXIf")?),
-        Format::Tiff => time_in(Tiff::new(&start)?),
+        Format::Tiff => time_in_tiff(read),
         // Panasonic repeats the EXIF data in a preview near the start, wherever the file's own directory is.
-        Format::Rw2 => time_in(Tiff::new(&start)?).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?)),
-        Format::Cr3 => {
-            let exif = beginning(read, location::in_cr3(read)?, BEGINNING_BYTES);
-            let tiff = Tiff::new(&exif)?;
-            time_in_directory(&tiff, tiff.long(4)?)
-        }
+        Format::Rw2 => time_in(&start).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?)),
+        Format::Cr3 => time_at(location::in_cr3(read)?),
         Format::Raf => {
             let preview = beginning(read, location::preview_in_raf(read)?, BEGINNING_BYTES);
-            time_in(Tiff::new(of_jpeg(&preview)?)?)
+            time_in(of_jpeg(&preview)?)
         }
         Format::Webp => time_at(location::in_webp(read)?),
         // Fall back to searching for the label: the tables may be damaged, or in a later part of an upload.
@@ -64,18 +62,12 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
     }
 }
 
-/// Returns the time in the `EXIF_DIRECTORY` that the first directory points to.
-fn time_in(tiff: Tiff<'_>) -> Option<PrimitiveDateTime> {
-    let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
-    time_in_directory(&tiff, directory)
-}
-
-/// Returns the first valid time among the `TIME_TAGS` of the directory at this offset.
-fn time_in_directory(tiff: &Tiff<'_>, directory: usize) -> Option<PrimitiveDateTime> {
-    TIME_TAGS.into_iter().find_map(|tag| {
-        let (_, value) = tiff.entry(directory, tag).filter(|(kind, _)| *kind == TYPE_ASCII)?;
-        parse_time(tiff.data.get(tiff.long(value)?..)?)
-    })
+/// Returns the time in TIFF data, whose directories may lie anywhere. It is usually in the `EXIF_DIRECTORY`
+/// that the first directory points to. CR3 files and Android's DNG files have it in the first one.
+fn time_in_tiff(read: Read<'_>) -> Option<PrimitiveDateTime> {
+    let first = Directory::first(read)?;
+    let exif = first.entry(EXIF_DIRECTORY).and_then(|entry| Directory::read(read, first.order, entry.long));
+    exif.and_then(|exif| exif.time(read)).or_else(|| first.time(read))
 }
 
 /// Whether [`taken`] reads files that begin with these bytes. Twelve are enough.
@@ -85,14 +77,16 @@ pub fn is_supported(beginning: &[u8]) -> bool {
 
 /// Whether a file that begins with these bytes may have its time beyond [`BEGINNING_BYTES`].
 pub fn may_be_anywhere(beginning: &[u8]) -> bool {
-    matches!(Format::of(beginning), Some(Format::Webp | Format::Heif | Format::Cr3 | Format::Raf))
+    matches!(
+        Format::of(beginning),
+        Some(Format::Tiff | Format::Webp | Format::Heif | Format::Cr3 | Format::Raf)
+    )
 }
 
 /// Returns the value of the orientation tag, without checking its range.
 pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
-    let tiff = Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(exif))?;
-    let (_, value) = tiff.entry(tiff.long(4)?, ORIENTATION).filter(|(kind, _)| *kind == TYPE_SHORT)?;
-    tiff.short(value)
+    let first = Directory::first(&reader(exif.strip_prefix(EXIF_LABEL).unwrap_or(exif)))?;
+    first.entry(ORIENTATION).filter(|entry| entry.kind == TYPE_SHORT).map(|entry| entry.short)
 }
 
 enum Format {
@@ -116,7 +110,7 @@ impl Format {
             [0xFF, 0xD8, 0xFF, ..] => Some(Format::Jpeg),
             [0x89, b'P', b'N', b'G', ..] => Some(Format::Png),
             [b'I', b'I', b'U', 0, ..] => Some(Format::Rw2),
-            [b'I', b'I', ..] | [b'M', b'M', ..] => Tiff::new(beginning).map(|_| Format::Tiff),
+            [b'I', b'I', ..] | [b'M', b'M', ..] => ByteOrder::of(beginning).map(|_| Format::Tiff),
             [b'F', b'U', b'J', b'I', b'F', b'I', b'L', b'M', ..] => Some(Format::Raf),
             [_, _, _, _, b'f', b't', b'y', b'p', b'c', b'r', b'x', b' ', ..] => Some(Format::Cr3),
             [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(Format::Webp),
@@ -132,13 +126,17 @@ impl Format {
 pub(crate) fn of_jpeg(file: &[u8]) -> Option<&[u8]> {
     let headers = segments::of(file).take_while(|segment| segment.marker != SCAN);
     let mut candidates = headers.filter(|segment| segment.marker == APP1);
-    candidates
-        .find_map(|segment| segment.body.strip_prefix(EXIF_LABEL).filter(|data| Tiff::new(data).is_some()))
+    candidates.find_map(|segment| tiff_at(segment.body, EXIF_LABEL))
 }
 
 /// Searches the file for the first TIFF header that directly follows `label`.
-fn tiff_after<'a>(file: &'a [u8], label: &[u8]) -> Option<Tiff<'a>> {
-    (0..file.len()).find_map(|at| Tiff::new(file[at..].strip_prefix(label)?))
+fn tiff_after<'a>(file: &'a [u8], label: &[u8]) -> Option<&'a [u8]> {
+    (0..file.len()).find_map(|at| tiff_at(&file[at..], label))
+}
+
+/// Returns the rest of `bytes` if they begin with `label` and a TIFF header.
+fn tiff_at<'a>(bytes: &'a [u8], label: &[u8]) -> Option<&'a [u8]> {
+    bytes.strip_prefix(label).filter(|data| ByteOrder::of(data).is_some())
 }
 
 /// Parses a time such as `2026:12:20 09:38:12`. Ignores the separators, because some cameras use others.
@@ -149,43 +147,83 @@ fn parse_time(text: &[u8]) -> Option<PrimitiveDateTime> {
     Some(date.with_time(Time::from_hms(two_digits(11)?, two_digits(14)?, two_digits(17)?).ok()?))
 }
 
-/// TIFF data, from its header on. Offsets count from that header, and a read beyond the end returns `None`.
-struct Tiff<'a> {
-    data: &'a [u8],
-    is_little_endian: bool,
+#[derive(Clone, Copy)]
+enum ByteOrder {
+    Little,
+    Big,
 }
 
-impl Tiff<'_> {
-    fn new(data: &[u8]) -> Option<Tiff<'_>> {
+impl ByteOrder {
+    /// Reads the byte order from a TIFF header; `None` if `data` begins with none.
+    fn of(data: &[u8]) -> Option<ByteOrder> {
         // After the byte order, Olympus (ORF) and Panasonic (RW2) have their own marks in place of TIFF's `*`.
-        let is_little_endian = match data.get(..4)? {
-            b"II*\0" | b"IIRO" | b"IIRS" | b"IIU\0" => true,
-            b"MM\0*" | b"MMOR" => false,
-            _ => return None,
-        };
-        Some(Tiff { data, is_little_endian })
+        match data.get(..4)? {
+            b"II*\0" | b"IIRO" | b"IIRS" | b"IIU\0" => Some(ByteOrder::Little),
+            b"MM\0*" | b"MMOR" => Some(ByteOrder::Big),
+            _ => None,
+        }
     }
 
-    /// Reads a 16-bit number, TIFF's SHORT.
-    fn short(&self, at: usize) -> Option<u16> {
-        let bytes = *self.data.get(at..)?.first_chunk()?;
-        Some(if self.is_little_endian { u16::from_le_bytes(bytes) } else { u16::from_be_bytes(bytes) })
+    /// Reads a 16-bit number, TIFF's SHORT, from the start of `bytes`.
+    fn short(self, bytes: &[u8]) -> Option<u16> {
+        let bytes = *bytes.first_chunk()?;
+        Some(match self {
+            ByteOrder::Little => u16::from_le_bytes(bytes),
+            ByteOrder::Big => u16::from_be_bytes(bytes),
+        })
     }
 
-    /// Reads a 32-bit number, TIFF's LONG.
-    fn long(&self, at: usize) -> Option<usize> {
-        let bytes = *self.data.get(at..)?.first_chunk()?;
-        Some(if self.is_little_endian { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) }
-            as usize)
+    /// Reads a 32-bit number, TIFF's LONG, from the start of `bytes`.
+    fn long(self, bytes: &[u8]) -> Option<u32> {
+        let bytes = *bytes.first_chunk()?;
+        Some(match self {
+            ByteOrder::Little => u32::from_le_bytes(bytes),
+            ByteOrder::Big => u32::from_be_bytes(bytes),
+        })
+    }
+}
+
+/// The entries of one directory. Its methods read TIFF data, in which offsets count from the header.
+struct Directory {
+    order: ByteOrder,
+    entries: Vec<u8>,
+}
+
+/// An entry's type, and its value field read in both ways. The field has an offset if the value is longer.
+struct Entry {
+    kind: u16,
+    short: u16,
+    long: u32,
+}
+
+impl Directory {
+    /// Reads the directory that the header points to.
+    fn first(read: Read<'_>) -> Option<Directory> {
+        let header = read(0, 8);
+        let order = ByteOrder::of(&header)?;
+        Directory::read(read, order, order.long(&header[4..])?)
     }
 
-    /// Finds `tag` in the directory at this offset. Returns the entry's type, and the offset of its value
-    /// field.
-    fn entry(&self, directory: usize, tag: u16) -> Option<(u16, usize)> {
-        let entry = (0..usize::from(self.short(directory)?))
-            .map(|position| directory + 2 + position * ENTRY_BYTES)
-            .take_while(|at| at + ENTRY_BYTES <= self.data.len())
-            .find(|at| self.short(*at) == Some(tag))?;
-        Some((self.short(entry + 2)?, entry + 8))
+    /// Reads up to `BEGINNING_BYTES` of the directory at this offset.
+    fn read(read: Read<'_>, order: ByteOrder, offset: u32) -> Option<Directory> {
+        let count = usize::from(order.short(&read(offset.into(), 2))?);
+        let entries = read(u64::from(offset) + 2, (count * ENTRY_BYTES).min(BEGINNING_BYTES));
+        Some(Directory { order, entries })
+    }
+
+    fn entry(&self, tag: u16) -> Option<Entry> {
+        let order = self.order;
+        let (entries, _) = self.entries.as_chunks::<ENTRY_BYTES>();
+        let entry = entries.iter().find(|entry| order.short(&entry[..]) == Some(tag))?;
+        let value = &entry[8..];
+        Some(Entry { kind: order.short(&entry[2..])?, short: order.short(value)?, long: order.long(value)? })
+    }
+
+    /// Returns the first valid time among the `TIME_TAGS`.
+    fn time(&self, read: Read<'_>) -> Option<PrimitiveDateTime> {
+        TIME_TAGS.into_iter().find_map(|tag| {
+            let entry = self.entry(tag).filter(|entry| entry.kind == TYPE_ASCII)?;
+            parse_time(&read(entry.long.into(), TIME_BYTES))
+        })
     }
 }

@@ -150,6 +150,28 @@ fn olympus_and_panasonic_have_their_own_tiff_headers() {
 }
 
 #[test]
+fn directories_of_a_tiff_file_may_lie_anywhere() {
+    let numbers = |numbers: &[u32]| Vec::from_iter(numbers.iter().flat_map(|number| number.to_le_bytes()));
+    // Builds a directory in which `others` entries precede the one with this tag, type and value.
+    let directory = |others: usize, tag: u16, kind: u32, value: u32| {
+        let entry = numbers(&[u32::from(tag) | kind << 16, 1, value]);
+        [&(others as u16 + 1).to_le_bytes()[..], &vec![0; 12 * others], &entry].concat()
+    };
+    // The text at offset 8 is followed by the pixels, and then by these directories.
+    let end = 8 + TEXT.len() as u32 + 200_000;
+    let file = |directories: &[u8]| {
+        [b"II*\0", &numbers(&[end])[..], TEXT.as_bytes(), &vec![0; 200_000], directories].concat()
+    };
+
+    let nested = file(&[directory(0, 0x8769, 4, end + 14), directory(0, ORIGINAL, 2, 8)].concat());
+    assert!(may_be_anywhere(&nested[..12]));
+    assert_eq!(taken(&nested), Some(datetime!(2025-07-13 10:15:42)));
+
+    let in_first = |others| taken(&file(&directory(others, ORIGINAL, 2, 8)));
+    assert!(in_first(BEGINNING_BYTES / 12 - 1).is_some() && in_first(BEGINNING_BYTES / 12).is_none());
+}
+
+#[test]
 fn headers_of_cr3_and_raf_files_are_followed() {
     let exif = tiff(&[(ORIGINAL, TEXT)], true);
     assert!(taken(&cr3(&exif, BOXES_MAX - 1)).is_some() && taken(&cr3(&exif, BOXES_MAX)).is_none());

@@ -18,7 +18,7 @@ use rules::{
 };
 use thumbnails::exif;
 
-use super::{Read, camera_name, from_date_folder, kind_of};
+use super::{Read, from_date_folder, is_camera_file, kind_of};
 
 /// The header with Apple's creation date of a video, as the file has it. It is never served.
 pub const RECORDING_TIME: &str = "recording-time";
@@ -30,6 +30,11 @@ const FORMER_TIME: &str = "former-time";
 /// Repeats [`FORMER_TIME`] if that came from a name or the contents. It counts only while both are equal,
 /// because a node of version 0.4.0 updates only the other one. It is never served.
 const FORMER_OWN_TIME: &str = "former-own-time";
+/// The header with the time at which a camera's file was first written, in milliseconds since 1970. A copy
+/// has it if [`fresh_arrival_ms`] needs it. It is never served.
+const FIRST_WRITE: &str = "first-write";
+/// Google's phones begin the names of their files with this, and follow it with a time in UTC.
+const UTC_NAME_PREFIX: &str = "PXL_";
 /// The types whose EXIF time may be missing from the headers: version 0.4.0 did not find it, and it may be in
 /// any part of an upload.
 const LATE_EXIF_TYPES: [&str; 4] = ["image/heic", "image/heif", "image/avif", "image/webp"];
@@ -54,11 +59,25 @@ pub fn time_of(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_
     (time, time_in_path(key, metadata).is_some_and(|time| !is_day(&time)))
 }
 
+/// Returns when a file arrived, if `local_ms`, its time without a zone, is that moment in some zone.
+pub fn fresh_arrival_ms(local_ms: i64, metadata: &Metadata) -> Option<i64> {
+    let first_write_ms = metadata.header(FIRST_WRITE).and_then(|text| text.parse().ok());
+    let arrival_ms =
+        first_write_ms.or_else(|| is_plausible(metadata.written).then(|| written_ms(metadata)))?;
+    is_same_in_some_zone(local_ms, arrival_ms).then_some(arrival_ms)
+}
+
+/// Returns whether a time without a zone is near enough to one in UTC that a zone can explain the difference.
+fn is_same_in_some_zone(local_ms: i64, utc_ms: i64) -> bool {
+    local_ms.abs_diff(utc_ms) <= AHEAD_MAX_MS.cast_unsigned()
+}
+
 /// Returns `metadata` with the headers that preserve a file's time when it is copied to `key`. `from` is the
 /// source's key and metadata.
 ///
 /// The copy keeps its own time, unless the new path states another one. Any other time also gives way to a
-/// day in the new path. A new modification time under the same name replaces the kept time.
+/// date in the new folders, but only while the file is in them. A new modification time under the same name
+/// replaces the kept time.
 pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, read: Read<'_>) -> Metadata {
     let (old_key, old) = from;
     let kind = kind_of(key, &metadata, read);
@@ -66,13 +85,26 @@ pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, rea
 
     metadata.set_header(FORMER_TIME, None);
     metadata.set_header(FORMER_OWN_TIME, None);
+    metadata.set_header(FIRST_WRITE, None);
     if kind.is_none() || is_modified || adds_time_of_day(from, key) {
         return metadata;
     }
 
+    // A former time that is no own time is from before the file came into its folders, so they do not count.
+    let was_undated = former_time(old).is_some() && former_own_time(old).is_none();
+    let old_own = own_time(if was_undated { file_name(old_key) } else { old_key }, old, kind, read);
     let newly_stated = stated_time(key, &metadata).filter(|time| Some(*time) != stated_time(old_key, old));
-    let own = newly_stated.or_else(|| own_time(old_key, old, kind, read));
+    let stays_undated = old_own.is_none() && file_name(key) == file_name(old_key);
+    let own = if stays_undated { None } else { newly_stated.or(old_own) };
     let time = own.unwrap_or_else(|| fallback_time(old));
+
+    // A picture that is moved to another bucket and back must not seem to be a new one on its camera's tile.
+    if let FileTime::Local(ms) = time
+        && (is_camera_file(old_key) || old.header(FIRST_WRITE).is_some())
+    {
+        let arrival_ms = fresh_arrival_ms(ms, old).filter(|ms| *ms != written_ms(&metadata));
+        metadata.set_header(FIRST_WRITE, arrival_ms.map(|ms| ms.to_string()));
+    }
 
     // The headers are needed only if the copy would not get that time without them.
     let is_lost = match own {
@@ -111,9 +143,10 @@ fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) 
 
     let by_contents = if kind == Some(Kind::Video) {
         // Many cameras write local time into the movie header. A former time has won over it before.
-        let is_overruled = is_dated && camera_name(key).is_some() || former_time(metadata).is_some();
-        recording_time(metadata, read)
-            .or_else(|| if is_overruled { None } else { video_time(metadata, read) })
+        let is_overruled = is_dated && is_camera_file(key) || former_time(metadata).is_some();
+        let by_header =
+            || video_time(metadata, read).map(|time| local_time_of_video(key, time).unwrap_or(time));
+        recording_time(metadata, read).or_else(|| if is_overruled { None } else { by_header() })
     } else {
         // Reading the pictures of cameras would take days on a card, and their names are as good.
         let is_worth_reading =
@@ -210,8 +243,11 @@ pub fn with_mtime(mut metadata: Metadata, mtime_ns: Option<i64>) -> Metadata {
 
 /// Returns the first time in the file's own name, and then the first one in its whole path.
 fn times_in_path(path: &str) -> impl Iterator<Item = NameTime> {
-    let name = path.rsplit('/').next().unwrap_or_default();
-    [name, path].into_iter().filter_map(|text| NameTime::find(text, NAME_YEARS))
+    [file_name(path), path].into_iter().filter_map(|text| NameTime::find(text, NAME_YEARS))
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
 }
 
 fn is_day(time: &NameTime) -> bool {
@@ -256,6 +292,18 @@ fn video_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     let is_after_write =
         metadata.written.is_certain && ms > written_ms(metadata).saturating_add(ZONE_STEP_MS);
     (is_from_set_clock(ms, metadata) && !is_after_write).then_some(FileTime::Utc(ms))
+}
+
+/// Returns the time in a video's name, if that can be the local time of the moment in its movie header. Like
+/// Apple's creation date, it keeps a journey's videos among its photographs.
+///
+/// The difference need not be exactly a zone's offset, because Android names a video at its start, and writes
+/// the header at its end.
+fn local_time_of_video(key: &str, header_time: FileTime) -> Option<FileTime> {
+    let name = file_name(key);
+    let NameTime::Local(ms) = NameTime::find(name, NAME_YEARS)? else { return None };
+    let is_local = !name.starts_with(UTC_NAME_PREFIX) && is_same_in_some_zone(ms, header_time.ms());
+    is_local.then_some(FileTime::Local(ms))
 }
 
 /// Returns the time for a path with only a date: the fallback time if that is on this day, or else

@@ -144,6 +144,45 @@ fn video_goes_by_apple_then_by_a_cameras_name_then_by_its_header() {
 }
 
 #[test]
+fn name_gives_the_header_of_a_video_its_time_zone() {
+    let time = |name: &str, ahead_ms: i64| {
+        time_after(&[&format!("photos/{name}.mp4")], &[(VIDEO_TIME, &(NOW - DAY_MS - ahead_ms).to_string())])
+    };
+    for ahead_ms in [-AHEAD_MAX_MS, -4 * HOUR_MS - 97_000, 0, 2 * HOUR_MS, AHEAD_MAX_MS] {
+        assert_eq!(time("VID_20261219_093812", ahead_ms), Local(NOW - DAY_MS), "{ahead_ms}");
+    }
+    assert_eq!(time("VID_20261219_093812", AHEAD_MAX_MS + 1), Utc(NOW - DAY_MS - AHEAD_MAX_MS - 1));
+    for name in ["PXL_20261219_093812000", "2026-12-19/000123", "VID-20261219-WA0001"] {
+        assert_eq!(time(name, 0), Utc(NOW - DAY_MS), "{name}");
+    }
+}
+
+#[test]
+fn folder_dates_a_moved_file_only_while_it_is_there() {
+    let day = MIDNIGHT - 10 * DAY_MS;
+    for (headers, before) in [(&[][..], Utc(NOW)), (&[(MTIME, "1752401700")], Utc(1_752_401_700_000))] {
+        for (folder, inside) in [("2026-12-10 Trip", day), ("2026/12/10", day + 83_000)] {
+            let [home, away] = ["Inbox", folder].map(|folder| format!("photos/{folder}/000123.png"));
+            assert_eq!(time_after(&[&home, &away], headers), Local(inside), "{folder}");
+            assert_eq!(time_after(&[&home, &away, &home], headers), before, "{folder}");
+
+            let next = "photos/2026-12-01 Party/000123.png";
+            assert_eq!(time_after(&[&home, &away, next], headers), Local(MIDNIGHT - 19 * DAY_MS));
+            assert_eq!(time_after(&[&home, &away, next, &home], headers), before, "{folder}");
+        }
+    }
+}
+
+#[test]
+fn arrival_survives_a_move_to_another_bucket_and_back() {
+    let mut file = metadata(NOW, &[]);
+    for step in ["cams/a/20261220_103812.jpg", "photos/20261220_103812.jpg", "cams/a/1.jpg"].windows(2) {
+        file = keep_time((step[0], &file), step[1], metadata(NOW + 5 * HOUR_MS, &[]), &unread);
+        assert_eq!(fresh_arrival_ms(NOW + HOUR_MS, &file), Some(NOW));
+    }
+}
+
+#[test]
 fn own_time_survives_any_two_moves() {
     let header = [(VIDEO_TIME, "1752401700000")];
     let folders = ["photos/Inbox", "photos/Burglary 2026-12-21", "kept/2025-01-01 Party"];
