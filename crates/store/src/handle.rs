@@ -275,8 +275,8 @@ impl Handle {
             let read = |at, length| stored.read(at, length);
 
             if let (Some((from, old)), Ok(key)) = (from, str::from_utf8(key)) {
-                metadata =
-                    media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, metadata, &read);
+                let from = (&*String::from_utf8_lossy(from.as_bytes()), &old);
+                metadata = media::keep_time(from, key, media::keep_kind(from, key, metadata), &read);
             }
 
             let classification = media::decide(key, &metadata, &read).map(|media| (0, media));

@@ -37,7 +37,7 @@ pub fn split_extension(key: &str) -> (&str, &str) {
 }
 
 /// The name of the bucket that a key would belong to.
-pub(crate) fn bucket_of(key: &[u8]) -> String {
+pub fn bucket_of(key: &[u8]) -> String {
     String::from_utf8_lossy(key.split(|byte| *byte == b'/').next().unwrap_or_default()).into_owned()
 }
 

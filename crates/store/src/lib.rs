@@ -61,6 +61,7 @@ pub use access_keys::{KeyActivity, Keyring, RotatedKey};
 pub use albums::{ADDED_NAME_MAX_BYTES, AddedFile};
 pub use camera_refusals::{record_failed_call, record_refusal};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
+pub use content_hash::hash_of_value;
 pub use cors::{InvalidCors, check_cors};
 pub use download::Download;
 pub use error::{Error, Result, optional, visible};

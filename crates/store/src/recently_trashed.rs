@@ -22,13 +22,16 @@ pub struct RecentlyTrashed {
 
 impl View<'_> {
     /// Returns one page of the entries with ids below `before` that are readable and not hidden. If `bucket`
-    /// is `None`, the page covers all buckets.
+    /// is `None`, the page covers all buckets. Fails for a bucket that the principal may not know of, whose
+    /// trash would otherwise seem to be off.
     pub fn recently_trashed(
         self,
         bucket: Option<&str>,
         before: u64,
         max_items: usize,
     ) -> Result<RecentlyTrashed> {
+        bucket.map_or(Ok(()), |name| self.principal.check_bucket(name))?;
+
         // To merge the trashes, the heap holds the newest unread id of each.
         let mut next_ids = BinaryHeap::new();
         for trash in self.trashes()? {
@@ -56,21 +59,32 @@ impl View<'_> {
         Ok(RecentlyTrashed { entries, next: (!next_ids.is_empty()).then_some(last_id) })
     }
 
-    /// Returns an id below those of all future deletions in this key's bucket, or `None` if its trash is off.
-    pub fn trash_position(self, key: &Key) -> Result<Option<u64>> {
+    /// Returns whether a deletion of this key would leave an entry.
+    pub fn has_trash(self, key: &Key) -> Result<bool> {
         self.check(Access::Read, key.as_bytes())?;
-        let name = bucket_of(key.as_bytes());
-        if state::trash(self.state, &name)?.is_none_or(|trash| trash.keep_s == 0) {
-            return Ok(None);
-        }
-        Ok(Some(self.newest_id(&name, u64::MAX)?.unwrap_or_default()))
+        Ok(state::trash(self.state, &bucket_of(key.as_bytes()))?.is_some_and(|trash| trash.keep_s > 0))
     }
 
-    /// Returns the entry of the first value that was deleted or replaced at `key` since a
-    /// [`View::trash_position`].
-    pub fn trashed_since(self, key: &Key, position: u64) -> Result<Option<TrashedFile>> {
+    /// Returns the entry of the value that `key` had at `revision`.
+    ///
+    /// This is a binary search, because a camera that always uses one name leaves very many entries. The
+    /// revisions of one key's entries grow with their ids.
+    pub fn trashed_revision(self, key: &Key, revision: u64) -> Result<Option<TrashedFile>> {
         let key = key.as_bytes();
-        Ok(self.trashed(key, Some((key, position)), 1, usize::MAX)?.pop().filter(|entry| entry.key == key))
+
+        // The wanted id is above `low`, and at most `high`.
+        let mut low = 0;
+        let mut high = self.newest_id(&bucket_of(key), u64::MAX)?.unwrap_or_default();
+        while low < high {
+            let middle = low.midpoint(high);
+            let next = self.trashed(key, Some((key, middle)), 1, usize::MAX)?.pop();
+            match next.filter(|entry| entry.key == key) {
+                Some(entry) if entry.revision == revision => return Ok(Some(entry)),
+                Some(entry) if entry.revision < revision => low = entry.id,
+                _ => high = middle,
+            }
+        }
+        Ok(None)
     }
 
     fn newest_id(self, bucket: &str, before: u64) -> Result<Option<u64>> {

@@ -1,23 +1,19 @@
-//! The page's calls that delete a file, keep it, or move it to an album. Each names the revision that the
-//! viewer has seen, and fails if the file has been replaced since.
+//! The page's calls that delete a file or keep it. Each names the revision that the viewer has seen, and
+//! fails if the file has been replaced since.
 //!
 //! To *keep* a file is to copy it to `kept/KEY`, in a bucket that no rule empties. The copy shares the
 //! original's blobs, and never replaces a file that was kept before. Deleting and keeping are safe to repeat.
 
-use hyper::Response;
-use s3s::Body;
 use serde::Serialize;
 use store::{
-    Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, Value,
+    Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, hash_of_value,
     keys::{OBJECT_KEY_MAX_BYTES, split_extension},
     media_probe, now, visible,
 };
 
 use super::{
     error::{ErrorCode, PageError},
-    json::json,
     params::Params,
-    uploads,
 };
 
 /// How many different files can be kept from the same key.
@@ -32,28 +28,6 @@ pub async fn delete(store: &Handle, key: Key, revision: u64) -> Result<(), PageE
     match store.delete(key, Condition::Revision(revision)).await {
         Ok(_) | Err(Error::NotFound | Error::ConditionFalse(None)) => Ok(()),
         Err(Error::ConditionFalse(Some(_))) => Err(changed()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Moves a file into the folder `to`, if it is still the one that the viewer has seen, and returns its new
-/// key.
-pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
-    let album = Some(params.text("to")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
-    let name = album + params.text("key")?.rsplit('/').next().unwrap_or_default();
-    let key = params.key()?;
-    let target = uploads::parse_album_key(&name)?;
-
-    store.principal().check(Access::Change, key.as_bytes())?;
-    let source = store.find(&key).await?;
-    if source.record.modified != params.number("revision")? {
-        return Err(changed());
-    }
-
-    store.prepare_bucket(&target).await.map_err(uploads::error_with_advice)?;
-    match store.move_to_free_name(&source, &name, metadata_of_copy(&source.record)).await {
-        Ok(key) => Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() })),
-        Err(Error::ConditionFalse(_) | Error::SourceChanged) => Err(changed()),
         Err(error) => Err(error.into()),
     }
 }
@@ -92,7 +66,8 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
             return Err(changed());
         }
 
-        let Some((name, is_already_kept)) = find_free_name(store, &names, &source.record).await? else {
+        let hash = hash_of_value(&source.record.value);
+        let Some((name, is_already_kept)) = find_free_name(store, names.clone(), hash).await? else {
             return Err(PageError::new(ErrorCode::Full, "too many files of this name are kept already"));
         };
         if is_already_kept {
@@ -112,36 +87,43 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
     Err(changed())
 }
 
-/// Returns the first of `names` that is free (with false) or already has the bytes of `source` (with true).
-/// Returns `None` if there is no such name.
+/// The response of `/-/kept`.
+#[derive(Serialize)]
+pub struct KeptCopy {
+    /// `None` if this revision of the file is not kept.
+    key: Option<String>,
+}
+
+/// Finds the copy that [`keep`] has made of a file.
+pub async fn kept_copy(store: &Handle, params: &Params<'_>) -> Result<KeptCopy, PageError> {
+    let source = store.head(&params.key()?).await?;
+    if source.meta.modified != params.number("revision")? {
+        return Err(changed());
+    }
+
+    let found = find_free_name(store, kept_names(&params.text("key")?), source.hash()).await?;
+    Ok(KeptCopy { key: found.filter(|(_, is_kept)| *is_kept).map(|(name, _)| name) })
+}
+
+/// Returns the first of `names` that is free (with false) or already has the bytes with this `hash` (with
+/// true). Returns `None` if there is no such name.
 async fn find_free_name(
     store: &Handle,
-    names: &[String],
-    source: &Record,
+    names: Vec<String>,
+    hash: [u8; 32],
 ) -> Result<Option<(String, bool)>, PageError> {
-    let names = names.to_vec();
-    let value = source.value.clone();
     let free = store.view(move |view| {
         for name in names {
             let Ok(key) = Key::new(name.as_str()) else { break };
-            match visible(view.get(&key))? {
+            match visible(view.head(&key))? {
                 None => return Ok(Some((name, false))),
-                Some(known) if has_same_bytes(&known.value, &value) => return Ok(Some((name, true))),
+                Some(known) if known.hash() == hash => return Ok(Some((name, true))),
                 Some(_) => {}
             }
         }
         Ok(None)
     });
     Ok(free.await?)
-}
-
-/// Whether two values have the same bytes.
-fn has_same_bytes(a: &Value, b: &Value) -> bool {
-    let hash = |value: &Value| match value {
-        Value::Inline(_) => None,
-        Value::Blob { hash, .. } | Value::Parts { hash, .. } => Some(*hash),
-    };
-    a == b || hash(a).is_some_and(|known| hash(b) == Some(known))
 }
 
 /// Returns the keys under which a file can be kept, the best first: `kept/cams/1.jpg`, `kept/cams/1-2.jpg`.
@@ -153,7 +135,7 @@ fn kept_names(key: &str) -> Vec<String> {
 
 /// Returns the metadata for a copy that is written now. The original's write time becomes the copy's `mtime`
 /// header, unless it is implausible or the original has a modification time.
-fn metadata_of_copy(source: &Record) -> Metadata {
+pub fn metadata_of_copy(source: &Record) -> Metadata {
     let old = source.metadata.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
     let needs_mtime = media_probe::is_plausible(old.written) && media_probe::mtime_ns(&old).is_none();
@@ -181,7 +163,7 @@ pub fn changed() -> PageError {
 
 #[cfg(test)]
 mod tests {
-    use store::WallTime;
+    use store::{Value, WallTime};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 //!
 //! - `assets`: its static files, which need no login; the head of `files/index.html` lists what tests can
 //!   rely on;
-//! - `browse`, `hours`: folders and files; `changes`: delete, keep and move; `uploads`: new files;
+//! - `browse`, `hours`: folders and files; `changes`: delete and keep; `moves`; `uploads`: new files;
 //! - `download`, `album_files`, `archive`, `zip_writer`: several files as a zip archive;
 //! - `share`: links to single files;
 //! - `trash`: listing and restoring deleted files;
@@ -25,6 +25,7 @@ mod download;
 mod error;
 mod hours;
 mod json;
+mod moves;
 mod params;
 mod share;
 #[cfg(test)]
@@ -147,6 +148,7 @@ impl WebPage {
             (&Method::GET, "/-/trash-thumbnail") => {
                 thumbnails::of_trashed(&self.thumbnails, store, &params, &request.headers).await
             }
+            (&Method::GET, "/-/album") => Ok(json(&uploads::album_of_folder(&params)?)),
             (&Method::GET, path) => {
                 let permit = timeout(PERMIT_TIMEOUT, self.reads.acquire()).await;
                 let _permit = permit.map_err(|_| busy())?;
@@ -159,6 +161,7 @@ impl WebPage {
                     "/-/hours" => hours::first_files(store, &params).await,
                     "/-/folder" => browse::folder(store, &params).await,
                     "/-/file" => browse::file(store, &params).await,
+                    "/-/kept" => Ok(json(&changes::kept_copy(store, &params).await?)),
                     "/-/download" => download::respond(&self.archives, store, &params).await,
                     "/-/download-size" => download::size(&self.archives, store, &params).await,
                     "/-/trash" => trash::list(store, &params).await,
@@ -180,7 +183,8 @@ impl WebPage {
             (&Method::POST, "/-/upload") => {
                 Ok(json(&uploads::upload(store, &params, &request.headers, body).await?))
             }
-            (&Method::POST, "/-/move") => changes::move_to_album(store, &params).await,
+            (&Method::POST, "/-/prepare-move") => Ok(json(&moves::prepare(store, &params).await?)),
+            (&Method::POST, "/-/move") => Ok(json(&moves::move_file(store, &params).await?)),
             (&Method::POST, "/-/share") => share::create(&self.thumbnails, store, &params).await,
             (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params).await?)),
             _ => Err(PageError::wrong()),

@@ -53,18 +53,14 @@ struct TrashPage {
     next: Option<String>,
 }
 
-#[derive(Serialize)]
-struct DeleteResponse {
-    /// The id of the file's entry in the trash; `None` if it was not found.
-    id: Option<String>,
-}
-
 /// The result of one step of restoring a folder.
 #[derive(Serialize)]
 struct FolderStep {
     restored: usize,
     /// How many of the restored files got another name, because their key has other contents.
     renamed: usize,
+    /// How many files were skipped, because they were moved to another bucket and are still there.
+    moved: usize,
     failures: Vec<&'static str>,
     next: Option<String>,
 }
@@ -123,33 +119,43 @@ fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
     Ok(warnings)
 }
 
-/// Answers `/-/move-to-trash`: deletes a file, and returns the id of its entry. Fails if the bucket's trash
-/// is off, because the viewer expects to be able to undo this.
+/// Answers `/-/move-to-trash`: deletes a file. Fails if the bucket's trash is off, because the viewer expects
+/// to be able to undo this.
 pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let key = params.key()?;
-    let revision = params.number("revision")?;
-
-    // Note where the trash ends now, to find the new entry afterwards.
     let lookup_key = key.clone();
-    let position = store.view(move |view| view.trash_position(&lookup_key)).await?;
-    let position = position.ok_or_else(|| {
-        PageError::new(ErrorCode::Changed, "this bucket's trash is off now; reload the page")
-    })?;
+    if !store.view(move |view| view.has_trash(&lookup_key)).await? {
+        return Err(PageError::new(ErrorCode::Changed, "this bucket's trash is off now; reload the page"));
+    }
 
-    changes::delete(store, key.clone(), revision).await?;
-
-    // The file is deleted, even if this lookup fails.
-    let entry = store.view(move |view| view.trashed_since(&key, position)).await.ok().flatten();
-    let id = entry.filter(|entry| entry.revision == revision).map(|entry| entry.id.to_string());
-    Ok(json(&DeleteResponse { id }))
+    changes::delete(store, key, params.number("revision")?).await?;
+    Ok(json(&()))
 }
 
 /// Answers `/-/restore`: restores one entry, and returns its key. No file is replaced, so it is safe to
 /// repeat.
+///
+/// The entry is named by `bucket` and `id`, or by the `key` and the `revision` that its file had. The page
+/// knows the latter even if the reply to a deletion was lost.
 pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
-    let bucket = params.text("bucket")?;
-    let id = params.number("id")?;
-    match store.restore_trashed(&bucket, &[id], false).await?.pop().expect("each id has a result") {
+    let name = params.text("key")?;
+    if name.is_empty() {
+        return restore_entry(store, &params.text("bucket")?, params.number("id")?).await;
+    }
+
+    let key = params.key()?;
+    let revision = params.number("revision")?;
+    if store::visible(store.head(&key).await)?.is_some_and(|head| head.meta.modified == revision) {
+        return Ok(json(&NewKey { key: name }));
+    }
+
+    let entry = store.view(move |view| view.trashed_revision(&key, revision)).await?;
+    let entry = entry.ok_or_else(|| PageError::new(ErrorCode::Changed, "this file is not in the trash"))?;
+    restore_entry(store, &store::keys::bucket_of(&entry.key), entry.id).await
+}
+
+async fn restore_entry(store: &Handle, bucket: &str, id: u64) -> Result<Response<Body>, PageError> {
+    match store.restore_trashed(bucket, &[id], false).await?.pop().expect("each id has a result") {
         RestoreOutcome::At { key, .. } => {
             Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() }))
         }
@@ -169,6 +175,7 @@ pub async fn restore_folder(store: &Handle, params: &Params<'_>) -> Result<Respo
     Ok(json(&FolderStep {
         restored: step.restored,
         renamed: step.renamed,
+        moved: step.moved,
         failures: step.failures,
         next: step.next.map(|next| position(&next.encode())),
     }))

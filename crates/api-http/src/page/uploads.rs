@@ -3,8 +3,11 @@
 //!   browser that is still sending a large body does not read the response;
 //! - `/-/upload?key=KEY&mtime_ms=N` has the file as its body, and returns the key that it got. It replaces
 //!   nothing.
+//!
+//! Before that, `/-/album?in=FOLDER` tells in which album the files of a folder will be listed.
 
 use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
+use node::media;
 use serde::Serialize;
 use store::{ADDED_NAME_MAX_BYTES, AddedFile, Error, Handle, Key, Metadata, media_probe::with_mtime, now};
 
@@ -22,6 +25,25 @@ pub struct UploadResponse {
     key: String,
     /// False if the key had these bytes already.
     is_new: bool,
+}
+
+#[derive(Debug, Serialize)]
+pub struct ListedAlbum {
+    album: String,
+}
+
+/// Answers `/-/album`. Fails if the folder cannot have files, or if its pictures would be listed nowhere.
+pub fn album_of_folder(params: &Params<'_>) -> Result<ListedAlbum, PageError> {
+    let folder = params.text("in")?;
+    let example = format!("{folder}picture.jpg");
+    parse_album_key(&example)?;
+
+    let media = media::decide(example.as_bytes(), &Metadata::default(), &media::unread).ok_or_else(|| {
+        let line = "pictures in a folder of this name are not shown, because other programs keep their \
+                    trash or their thumbnails there; choose another name";
+        PageError::new(ErrorCode::Wrong, line)
+    })?;
+    Ok(ListedAlbum { album: example[..usize::from(media.album_bytes)].to_owned() })
 }
 
 /// Checks that the upload could begin. Creates a missing bucket if the viewer may do so.
@@ -73,7 +95,9 @@ fn check_not_empty(size: u64) -> Result<(), PageError> {
 pub fn parse_album_key(name: &str) -> Result<Key, PageError> {
     let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
     if !is_path || name.contains('\0') {
-        return Err(PageError::new(ErrorCode::Wrong, "an album or a file cannot have this name"));
+        let line =
+            "an album or a file cannot have this name: no part between slashes may be empty, or only dots";
+        return Err(PageError::new(ErrorCode::Wrong, line));
     }
 
     let key = if name.len() <= ADDED_NAME_MAX_BYTES { Key::new(name).ok() } else { None };
@@ -99,6 +123,20 @@ fn broken_off() -> PageError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_folder_is_told_its_album_or_refused() {
+        let album = |folder: &str| {
+            let uri = format!("/?in={folder}").parse().unwrap();
+            album_of_folder(&Params::of(&uri)).ok().map(|listed| listed.album)
+        };
+        assert_eq!(album("photos/2026-12-24%20Eve/").unwrap(), "photos/2026-12-24 Eve/");
+        assert_eq!(album("photos/2026-12-24/").unwrap(), "photos/");
+        assert_eq!(album("cams/door/best/").unwrap(), "cams/door/");
+        for folder in ["photos/%23recycle/", "photos/@eaDir/a/", "photos/a//b/", "photos//", "photos/../"] {
+            assert_eq!(album(folder), None, "{folder}");
+        }
+    }
 
     #[test]
     fn only_reachable_names_are_accepted() {

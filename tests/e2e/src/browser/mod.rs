@@ -83,6 +83,12 @@ impl Browser {
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
+    /// Runs `script` in every page that is loaded from now on, before the page's own scripts.
+    pub async fn run_on_each_load(&self, script: &str) {
+        let call = json!({ "cmd": "Page.addScriptToEvaluateOnNewDocument", "params": { "source": script } });
+        self.driver.ask("POST", "goog/cdp/execute", call).await;
+    }
+
     /// Runs the body of a JavaScript function in the page, with `args` as its `arguments`. Returns the
     /// result.
     pub async fn run(&self, body: &str, args: &[Value]) -> Value {
@@ -158,6 +164,15 @@ impl Browser {
         let stroke = |key: char| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));
         let strokes: Vec<Value> = keys.chars().flat_map(stroke).collect();
         let actions = json!({ "actions": [{ "type": "key", "id": "keyboard", "actions": strokes }] });
+        self.driver.ask("POST", "actions", actions).await;
+    }
+
+    /// Drags with the mouse from one point of the window to another.
+    pub async fn drag_mouse(&self, from: [u32; 2], to: [u32; 2]) {
+        let move_to = |[x, y]: [u32; 2]| json!({ "type": "pointerMove", "x": x, "y": y });
+        let button = |kind: &str| json!({ "type": kind, "button": 0 });
+        let steps = [move_to(from), button("pointerDown"), move_to(to), button("pointerUp")];
+        let actions = json!({ "actions": [{ "type": "pointer", "id": "mouse", "actions": steps }] });
         self.driver.ask("POST", "actions", actions).await;
     }
 

@@ -30,6 +30,14 @@ impl Browser {
         }
     }
 
+    /// Moves a finger from one point of the window to another, and lifts it.
+    pub async fn swipe(&self, from: [f64; 2], to: [f64; 2]) {
+        for (event, [x, y]) in [("touchStart", from), ("touchMove", to)] {
+            self.touch(event, &[json!({ "x": x, "y": y })]).await;
+        }
+        self.lift().await;
+    }
+
     /// Lifts the finger off the screen.
     pub async fn lift(&self) {
         self.touch("touchEnd", &[]).await;

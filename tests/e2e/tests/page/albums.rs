@@ -73,7 +73,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     session.browser.click("dialog button", "Upload").await;
     session.browser.has("#uploads li", "Waiting for the board").await;
     session.browser.click("#uploads button", "Cancel").await;
-    session.browser.shows("2 failed").await;
+    session.browser.shows("2 cancelled").await;
     session.screenshot("upload-failed").await;
 
     session.browser.click("#uploads button", "Retry").await;
@@ -126,7 +126,7 @@ async fn cameras_come_first_and_a_day_plays() {
     session.browser.reload().await;
     session.browser.has("ul[aria-label=Albums] h2", "beach").await;
 
-    session.browser.has("ul[aria-label=Cameras] li", "No picture yet").await;
+    session.browser.has("ul[aria-label=Cameras] li", "No pictures").await;
     session.browser.has("ul[aria-label=Cameras] .silent", "shed").await;
     assert_eq!(session.browser.run(COUNTS, &[json!(".silent"), json!(1)]).await, json!(true));
     assert_eq!(session.browser.run(IS_UNCROPPED, &[]).await, json!(true));

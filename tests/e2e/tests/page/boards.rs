@@ -53,8 +53,8 @@ async fn one_board_dies_then_two() {
         browser.has(&card(&cluster, leader), text).await;
     }
     browser.has("[data-bucket=cams]", "30 days").await;
-    browser.has("[data-bucket=cams]", "1.5 kB").await;
-    browser.has("[data-bucket=docs]", "3.0 kB").await;
+    browser.has("[data-bucket=cams]", "1.5 KiB").await;
+    browser.has("[data-bucket=docs]", "2.9 KiB").await;
 
     browser.has(".backup", "No backup").await;
     let backup = cluster.path().join("backup");
@@ -92,7 +92,7 @@ async fn one_board_dies_then_two() {
     cluster.nodes[leader].start();
     cluster.nodes[other].start();
     browser.has(".verdict", "All 3 boards are up").await;
-    browser.has("[data-bucket=docs]", "3.0 kB").await;
+    browser.has("[data-bucket=docs]", "2.9 KiB").await;
 
     cluster.cli(&["key", "revoke", &key.id], 0);
     assert_eq!(browser.run(STATUS_OF, &[json!("/-/state")]).await, 401);

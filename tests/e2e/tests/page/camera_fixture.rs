@@ -28,6 +28,19 @@ pub const WATCH: &str = "
     look();
 ";
 
+/// Records a short WebM video, and returns its bytes.
+const RECORD: &str = "
+    const canvas = Object.assign(document.createElement('canvas'), { width: 64, height: 48 });
+    const recorder = new MediaRecorder(canvas.captureStream(), { mimeType: 'video/webm' });
+    const painting = setInterval(() => canvas.getContext('2d').fillRect(0, 0, 64, 48), 40);
+    recorder.start();
+    await new Promise((resolve) => (recorder.onstart = () => setTimeout(resolve, 800)));
+    recorder.stop();
+    const { data } = await new Promise((resolve) => (recorder.ondataavailable = resolve));
+    clearInterval(painting);
+    return [...new Uint8Array(await data.arrayBuffer())];
+";
+
 /// Returns a PNG whose colour encodes the minute of the day in base 12, which survives JPEG compression.
 pub fn picture(minute: u64) -> Vec<u8> {
     plain(32, 18, [minute / 144, minute / 12 % 12, minute % 12].map(|digit| digit as u8 * 20))
@@ -72,6 +85,11 @@ impl CameraFixture {
 
     pub async fn put(&self, key: &str, bytes: Vec<u8>) {
         self.endpoint.put(key, bytes).await.unwrap().expect("200");
+    }
+
+    /// Returns a video of about a second that the browser can play.
+    pub async fn clip(&self) -> Vec<u8> {
+        serde_json::from_value(self.browser.run(RECORD, &[]).await).unwrap()
     }
 
     pub async fn open(&self, query: &str) {

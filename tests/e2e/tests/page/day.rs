@@ -234,7 +234,7 @@ async fn a_wrong_clock_leads_to_its_pictures() {
     start["cameras"][0]["wrong_clock"] = clock.clone();
     browser.run(OVERRIDE, &[json!("/-/cameras"), start]).await;
 
-    browser.click("nav a", "Cameras").await;
+    browser.click("nav a", "Pictures").await;
     browser.has("[data-camera=door]", "clock is wrong").await;
     browser.screenshot(&screenshots().join("phone-wrong-clock.png")).await;
     browser.click("h2 a", "door").await;

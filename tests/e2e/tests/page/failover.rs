@@ -1,4 +1,4 @@
-//! A time lapse at the shared address goes on when the board that holds it loses power.
+//! A time lapse and an upload at the shared address go on when the board that holds it loses power.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -37,6 +37,7 @@ fn a_day_plays_on_while_the_holder_vanishes() {
         browser.fill("input[name=id]", &key.id).await;
         browser.fill("input[name=secret]", &key.secret).await;
         browser.press(keys::ENTER).await;
+        browser.has("a", "Play the day").await;
         browser.run(WATCH, &[]).await;
         browser.click("a", "Play the day").await;
         let seen =
@@ -57,6 +58,46 @@ fn a_day_plays_on_while_the_holder_vanishes() {
         let all =
             eventually(PLAY_LIMIT_S, "it ends", seen, |seen| seen.last() == Some(&(PICTURES - 1))).await;
         assert_eq!(all, Vec::from_iter(0..PICTURES));
+        assert_eq!(browser.errors().await, [""; 0]);
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn an_upload_stores_each_file_once_while_the_holder_vanishes() {
+    const STORED: &str = "return document.querySelectorAll('#uploads [data-state=stored]').length";
+
+    with_site("pictures-upload-holder", async |mut site| {
+        let browser = Browser::open(site.cluster.path(), PHONE).await;
+        let holder = site.start_services().await;
+        let key = site.cluster.access_key("phone", &[]).await;
+
+        // Values below and above 64 KiB.
+        let write = |minute: u64| {
+            let path = site.cluster.path().join(format!("{minute}.png"));
+            fs::write(&path, [picture(minute), vec![0; minute as usize % 2 * 70_000]].concat()).unwrap();
+            path
+        };
+        let files: Vec<_> = (0..PICTURES).map(write).collect();
+
+        browser.go(&format!("https://{SHARED}:50080/")).await;
+        browser.fill("input[name=id]", &key.id).await;
+        browser.fill("input[name=secret]", &key.secret).await;
+        browser.press(keys::ENTER).await;
+        browser.has("button", "Upload").await;
+        browser.choose("#files", &files).await;
+        browser.fill("#album-name", "trip").await;
+        browser.click("dialog button", "Upload").await;
+
+        let stored = async || browser.run(STORED, &[]).await.as_u64().unwrap();
+        let before = eventually(PLAY_LIMIT_S, "it uploads", stored, |stored| *stored >= 5).await;
+        site.cut_power(holder);
+        assert!(before < PICTURES / 2, "the upload was over too soon");
+
+        eventually(PLAY_LIMIT_S, "it goes on", stored, |stored| *stored == PICTURES).await;
+        browser.has("#uploads h2", &format!("{PICTURES} of {PICTURES} files stored")).await;
+        let listed = "return (await (await fetch('/-/bucket-size?bucket=photos')).json()).files";
+        assert_eq!(browser.run(listed, &[]).await, PICTURES);
         assert_eq!(browser.errors().await, [""; 0]);
     });
 }

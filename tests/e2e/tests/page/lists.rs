@@ -57,20 +57,15 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
     let open_camera = async |path: &str, fields: Value| {
         browser.run(OVERRIDE, &[json!(path), fields]).await;
         browser.click("nav a", "Kept").await;
-        browser.click("nav a", "Cameras").await;
+        browser.click("nav a", "Pictures").await;
         browser.click("h2 a", "front").await;
     };
 
     let file = |time: Option<&str>| json!({ "key": "cams/front/a.mp4", "size": 1, "revision": 1, "time": time, "is_dated": false, "kind": "video" });
-    let [first, between, last] = [17, 18, 19].map(|day| file(Some(&format!("2026-12-{day}T12:00:00"))));
-    let days = json!([
-        { "first": first, "noon": first, "last": last, "others": [between] },
-        { "first": file(None), "noon": file(None), "last": file(None) },
-    ]);
+    let days = [Some("2026-12-19T12:00:00"), None]
+        .map(|time| json!({ "first": file(time), "noon": file(time), "last": file(time) }));
     open_camera("/-/days", json!({ "days": days, "has_more_folders": true })).await;
-    browser
-        .wait_until("all days are listed", HAS_DAYS, &[json!("2026-12-19 2026-12-18 2026-12-17 1970-01-01")])
-        .await;
+    browser.wait_until("all days are listed", HAS_DAYS, &[json!("2026-12-19 1970-01-01")]).await;
     browser.shows("There are more folders").await;
 
     browser.run(OVERRIDE, &[json!("/-/day"), json!({ "entries": [file(None)] })]).await;
@@ -88,7 +83,7 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
     browser.has("[data-key]:first-child", "2026-12-19T18").await;
 
     browser.run(OVERRIDE, &[json!("/-/cameras"), json!({ "is_indexing": true, "cameras": [] })]).await;
-    browser.click("nav a", "Cameras").await;
+    browser.click("nav a", "Pictures").await;
     browser.has(".notice a", "folders").await;
     assert!(!browser.shown().await.contains("no pictures"));
     browser.click(".notice a", "folders").await;

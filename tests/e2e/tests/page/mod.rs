@@ -4,17 +4,25 @@
 mod albums;
 mod boards;
 mod camera_fixture;
+mod changes;
 mod day;
 mod failover;
+mod faults;
 mod formats;
 mod https;
 mod lists;
+mod logins;
+mod logout;
+mod moved_away;
 mod open_tab;
 mod origins;
+mod places;
 mod selection;
 pub mod session;
 mod sizes;
 mod slow_link;
+mod tiles;
+mod times;
 mod trash;
 mod webkit;
 

@@ -221,7 +221,7 @@ async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
     assert_eq!(browser.run("return document.title.includes('Yesterday')", &[]).await, false);
 
     for (button, outcome) in [
-        ("Keep", "Not done: this file was replaced"),
+        ("Keep", "Not kept: this file was replaced"),
         ("Download", "Not downloaded: this file was replaced"),
         ("Show original", "Replaced since"),
     ] {

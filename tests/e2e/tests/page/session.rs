@@ -191,7 +191,7 @@ impl PageSession {
         if self.browser.run(COUNTS, &[json!(".viewer"), json!(1)]).await == true {
             self.browser.click("a", "Back to the list").await;
         }
-        self.browser.click("nav a", "Cameras").await;
+        self.browser.click("nav a", "Pictures").await;
     }
 
     /// The start page shows a new picture without a reload.

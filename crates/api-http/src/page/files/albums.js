@@ -2,7 +2,6 @@
 
 import { readWithRetry } from './api.js';
 import { baseName } from './dom.js';
-import { utcOffsetMinutes } from './times.js';
 
 // What `loadAlbums` last found in all buckets.
 /** @type {AlbumIndex} */
@@ -17,7 +16,7 @@ export async function loadAlbums(within) {
   let found = {};
   let isIndexing = false;
   while (found.next !== null) {
-    found = await readWithRetry('/-/cameras', { in: within, from: found.next, ahead: utcOffsetMinutes() });
+    found = await readWithRetry('/-/cameras', { in: within, from: found.next });
     isIndexing ||= Boolean(found.is_indexing);
     for (const { folder, newest, wrong_clock } of found.cameras ?? [])
       folders.set(folder, { folder, newest, wrong_clock, title: folder.slice(within?.length).slice(0, -1) || folder });

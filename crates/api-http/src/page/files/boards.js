@@ -1,7 +1,7 @@
 // The card of one board in the cluster view.
 
 import { urlAtBoard, withCommands } from './status-line.js';
-import { bdi, el, formatDiskSize } from './dom.js';
+import { bdi, el, formatSize } from './dom.js';
 import { formatDuration, shortTime } from './times.js';
 
 const ROLES = { leader: 'Leader', voter: 'Follower', learner: 'Learner' };
@@ -45,14 +45,14 @@ function readingRows(board, values) {
   const reserve = free - spare;
   const marks = disk && { max: disk, low: disk - 2 * reserve, high: disk - reserve - 1, optimum: 0 };
   const used = disk && [
-    `${formatDiskSize(disk - free)} of ${formatDiskSize(disk)} used`,
+    `${formatSize(disk - free)} of ${formatSize(disk)} used`,
     el('meter', { ...marks, value: disk - free, 'aria-label': `Disk use of ${board}` }),
   ];
   const quiet = values.uptime_s === null ? 'not reported' : 'too few recent writes';
   return [
     values.refill ? row('Fetching', refillProgress(board, values.refill)) : null,
     used ? row('Disk', used) : null,
-    row('Available', spare ? formatDiskSize(spare) : el('strong', { class: 'problem' }, 'none')),
+    row('Available', spare ? formatSize(spare) : el('strong', { class: 'problem' }, 'none')),
     row('Forecast', forecast(values)),
     row('Sync latency', sync === null ? quiet : `99\u00a0% within ${sync / 1000}\u00a0ms`),
     row('Version', bdi(version)),

@@ -6,7 +6,7 @@ import { folderView } from './folder.js';
 import { captureLabel, entryRow, icon, thumbnail } from './items.js';
 import { descending, grid, PagedList } from './list.js';
 import { listTools } from './select.js';
-import { dayName, dayOfFile, dayTitle, endOfHour, fullDay, hourOfFile, month, utcOffsetMinutes, weekday } from './times.js';
+import { dayName, dayOfFile, dayTitle, endOfHour, fullDay, hourOfFile, month, weekday, zoneQuery } from './times.js';
 
 const INDEXING = 'The pictures are being indexed after an upgrade. Until then, they are listed by name.';
 const MORE_FOLDERS = 'There are more folders under “All files by name”.';
@@ -48,7 +48,7 @@ export function daysView(view, folder) {
 
   /** @param {Next} [before] */
   async function readPage(before) {
-    const found = await readWithRetry('/-/days', { in: folder, before, ahead: utcOffsetMinutes() });
+    const found = await readWithRetry('/-/days', { in: folder, before, ...zoneQuery() });
     if (before === undefined) {
       if (!hasDays(found) && !isSelecting(view)) listByNameUntilIndexed(view, folder, found.is_indexing);
       setContent(notice, clockNotice(folder, found.wrong_clock));
@@ -60,28 +60,13 @@ export function daysView(view, folder) {
       const label = withLiveText(el('span'), () => dayTitle(day, fullDay));
       return entryRow(file, grid(dayName(day), { href: folderUrl(folder, { day }), label }), captureLabel);
     });
-    return { rows: [...files, ...dayRows(folder, found.days)], next: found.next };
+    return { rows: [...files, ...found.days.map((day) => dayRow(folder, day))], next: found.next };
   }
 }
 
-const coversOf = (/** @type {Day} */ { first, noon, last, others = [] }) => [noon, last, first, ...others];
-// The node divides days by today's UTC offset. If it was another one then, a day of the node spans two here.
-const localDays = (/** @type {Day} */ summary) => [...new Set(coversOf(summary).map(dayOfFile))].sort().reverse();
-
-/** @param {string} folder @param {Day[]} summaries @returns {Row[]} */
-function dayRows(folder, summaries) {
-  // The node's counts do not hold for these.
-  const splitDays = summaries.map(localDays).filter((days) => days.length > 1).flat();
-  return summaries.flatMap((summary) =>
-    localDays(summary).map((day) => {
-      const cover = coversOf(summary).find((file) => dayOfFile(file) === day) ?? summary.noon;
-      return dayRow(folder, day, cover, splitDays.includes(day) ? undefined : summary.count);
-    }),
-  );
-}
-
-/** @param {string} folder @param {string} day @param {StoredFile} cover @param {number} [count] @returns {Row} */
-function dayRow(folder, day, cover, count) {
+/** @param {string} folder @param {Day} summary @returns {Row} */
+function dayRow(folder, { noon: cover, count }) {
+  const day = dayOfFile(cover);
   const render = () => {
     const name = withLiveText(el('span'), () => dayTitle(day, weekday));
     const label = el('span', { class: 'label' }, name, count ? el('small', {}, counted(count, 'file')) : '');
@@ -100,7 +85,7 @@ function listByNameUntilIndexed(view, folder, isIndexing) {
   const refreshNames = view.refresh;
   view.refresh = async (isReturn) => {
     refreshNames?.(isReturn);
-    const found = await call('GET', '/-/days', { in: folder, ahead: utcOffsetMinutes() }).catch(() => null);
+    const found = await call('GET', '/-/days', { in: folder, ...zoneQuery() }).catch(() => null);
     if (found && hasDays(found) && scrollY === 0 && !isSelecting(view)) daysView(view, folder);
   };
 }

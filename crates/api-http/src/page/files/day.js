@@ -7,7 +7,7 @@ import { hourRow, readHours } from './hours.js';
 import { captureLabel, entryRow, icon } from './items.js';
 import { descending, grid, PagedList } from './list.js';
 import { listTools } from './select.js';
-import { dayOf, dayOfFile, dayTitle, endOfHour, hourName, hourOfFile, timeOn, UNKNOWN_DAY, withOffset } from './times.js';
+import { dayOf, dayOfFile, dayTitle, endOfHour, hourName, hourOfFile, timeOn, UNKNOWN_DAY, withOffset, zoneQuery } from './times.js';
 
 // Shown until the node answers, so that the row does not blink when an hour is chosen.
 /** @type {{ folder: string, day: string, found: Hours } | undefined} */
@@ -98,7 +98,7 @@ export function dayView(view, folder, params, go) {
   async function readPage(from) {
     // The list works without the hours, if they cannot be read.
     if (from === undefined) readHours(folder, day).then(showHours, () => showHours({ firsts: [], after: null }));
-    const found = await readWithRetry('/-/day', { in: folder, since: whole.since, until, from });
+    const found = await readWithRetry('/-/day', { in: folder, since: whole.since, until, from, ...zoneQuery() });
     if (from === undefined) {
       linkToDay(before, found.before);
       const isCutOff = found.after && dayOfFile(found.after) === day && hourOfFile(found.after) === chosen;

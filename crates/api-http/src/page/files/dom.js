@@ -103,19 +103,11 @@ export const parentFolder = (key) => key.slice(0, key.lastIndexOf('/', key.lengt
 /** @param {string} key */
 export const baseName = (key) => key.replace(/\/$/, '').split('/').pop() ?? '';
 
+// In the units of the command line and of `df`, so that the figures can be compared.
 /** @param {number} bytes */
 export function formatSize(bytes) {
-  const units = ['bytes', 'kB', 'MB', 'GB', 'TB'];
-  const step = bytes < 1000 ? 0 : Math.min(Math.floor(Math.log10(bytes) / 3), 4);
-  const number = bytes / 1000 ** step;
-  return `${step && number < 10 ? number.toFixed(1) : Math.round(number)} ${units[step]}`;
-}
-
-// The space of a disk, in the units of `rusty-kv status` and `df`, so that the figures can be compared.
-/** @param {number} bytes */
-export function formatDiskSize(bytes) {
-  const step = Math.min(Math.max(Math.floor(Math.log2(bytes) / 10), 0), 4);
-  return `${(bytes / 1024 ** step).toFixed(step && 1)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][step]}`;
+  const step = Math.min(Math.floor(Math.log2(bytes) / 10), 4);
+  return step > 0 ? `${(bytes / 1024 ** step).toFixed(1)} ${['KiB', 'MiB', 'GiB', 'TiB'][step - 1]}` : counted(bytes, 'byte');
 }
 
 // Says something to those who do not see what has changed.

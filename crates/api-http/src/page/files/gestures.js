@@ -4,6 +4,8 @@ const SWIPE_MIN_PX = 60;
 // A finger that moves less than this has tapped.
 const TAP_MAX_PX = 8;
 const ZOOM_FACTOR = 2.5;
+// Browsers draw a video's seek bar within this distance of its lower edge.
+const VIDEO_CONTROLS_PX = 80;
 
 // Follows one pointer from where it is pressed, also beyond the element. Positions are from the element's left edge.
 /** @type {(element: HTMLElement, on: { begin(x: number): void, move(x: number, distance: number): void,
@@ -36,24 +38,56 @@ export function onDrag(element, { begin, move, end }) {
   element.addEventListener('pointercancel', release);
 }
 
-// `step` gets 1 for a swipe to the left. In an enlarged picture, a finger pans instead.
+// `step` gets 1 for a swipe to the left. In an enlarged picture, a finger pans instead, and on a video's bar it seeks.
 /** @param {HTMLElement} stage @param {(direction: number) => void} step */
 export function onSwipe(stage, step) {
   /** @type {Touch | null} */
   let begin = null;
   stage.addEventListener(
     'touchstart',
-    ({ touches }) => {
-      begin = touches.length === 1 ? touches[0] : null;
+    ({ touches, target }) => {
+      const isOnBar = target instanceof HTMLVideoElement && touches[0].clientY > target.getBoundingClientRect().bottom - VIDEO_CONTROLS_PX;
+      begin = touches.length === 1 && !isOnBar ? touches[0] : null;
     },
     { passive: true },
   );
+  // Some browsers have the bar elsewhere.
+  stage.addEventListener('seeking', () => (begin = null), { capture: true });
   stage.addEventListener('touchend', ({ changedTouches: [end] }) => {
     if (!begin || stage.scrollWidth > stage.clientWidth || (window.visualViewport?.scale ?? 1) > 1.05) return;
     const x = end.clientX - begin.clientX;
     const y = end.clientY - begin.clientY;
     if (Math.abs(x) > SWIPE_MIN_PX && Math.abs(x) > 2 * Math.abs(y)) step(-Math.sign(x));
   });
+}
+
+// Lets the mouse drag an enlarged picture. Browsers do that only for fingers.
+/** @param {HTMLElement} stage */
+export function panByMouse(stage) {
+  /** @type {{ x: number, y: number, left: number, top: number, hasMoved: boolean } | null} */
+  let press = null;
+  stage.addEventListener('mousedown', (event) => {
+    const { left, top } = stage.getBoundingClientRect();
+    const isOnScrollBar = event.x >= left + stage.clientWidth || event.y >= top + stage.clientHeight;
+    press = null;
+    if (event.button || isOnScrollBar || !stage.matches('.zoomed:has(img)')) return;
+    // The browser would drag the picture out of the page.
+    event.preventDefault();
+    press = { x: event.x, y: event.y, left: stage.scrollLeft, top: stage.scrollTop, hasMoved: false };
+  });
+  stage.addEventListener('pointermove', ({ x, y, buttons, pointerId, pointerType }) => {
+    if (!press || buttons !== 1 || pointerType !== 'mouse') return;
+    press.hasMoved ||= Math.hypot(x - press.x, y - press.y) >= TAP_MAX_PX;
+    if (press.hasMoved) stage.setPointerCapture(pointerId);
+    stage.scrollTo(press.left + press.x - x, press.top + press.y - y);
+  });
+  // The click that ends a drag must not pause the time lapse.
+  /** @param {Event} click */
+  const endPress = (click) => {
+    if (press?.hasMoved) click.stopImmediatePropagation();
+    press = null;
+  };
+  stage.addEventListener('click', endPress, { capture: true });
 }
 
 // Enlarges the pictures around a point of the window, by default the middle, or fits them again.

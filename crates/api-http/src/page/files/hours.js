@@ -2,14 +2,14 @@
 
 import { readWithRetry } from './api.js';
 import { el, isPlainClick } from './dom.js';
-import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
+import { dayOfFile, hourOfFile, timeOn, withOffset, zoneQuery } from './times.js';
 
 const HOURS = Array.from({ length: 24 }, (_, hour) => hour);
 
 /** @type {(folder: string, day: string) => Promise<Hours>} */
 export async function readHours(folder, day) {
   const at = [...HOURS, HOURS.length].map((hour) => withOffset(timeOn(day, hour)));
-  const found = await readWithRetry('/-/hours', { in: folder, at });
+  const found = await readWithRetry('/-/hours', { in: folder, at, ...zoneQuery() });
   const files = found.filter((file) => file !== null).filter((file) => dayOfFile(file) === day);
   const firsts = HOURS.map((hour) => files.find((file) => hourOfFile(file) === hour));
   return { firsts, after: found.at(-1) ?? null };

@@ -8,6 +8,8 @@ import { el, errorParagraph, itemOf, loadingNote, setChildren, setContent } from
 const POLLED_ROWS_MAX = 180;
 // If the known rows are not reached within this many pages, the list goes on without them.
 const CATCH_UP_PAGES_MAX = 300;
+// A large screen shows up to this many rows.
+const SCREEN_ROWS_MAX = 120;
 const PINNED = '[aria-checked=true], :checked, [data-pinned]';
 
 /** @typedef {Row & { node: HTMLElement }} ShownRow */
@@ -52,6 +54,7 @@ export class PagedList {
     this.#button.textContent = source.moreLabel;
     this.root.append(this.#body, this.#button, this.#note);
     this.#observer.observe(this.#button);
+    view.place = () => view.wantedPlace ?? this.#place();
   }
 
   refresh(isReturn = false) {
@@ -60,7 +63,10 @@ export class PagedList {
     if (this.#isReading) return;
     const rowsMax = this.#isCatchUpDue ? Infinity : POLLED_ROWS_MAX;
     this.#isCatchUpDue = false;
-    this.#exclusively(() => this.#catchUp(rowsMax));
+    this.#exclusively(async () => {
+      await this.#catchUp(rowsMax);
+      await this.#returnToPlace();
+    });
   }
 
   #loadMore() {
@@ -69,7 +75,41 @@ export class PagedList {
     this.#exclusively(async () => {
       const page = await this.#source.read(this.#next);
       this.#show([...this.#presentRows(), ...page.rows], page.next);
+      await this.#returnToPlace();
     });
+  }
+
+  // The first row on the screen; nothing at the top of the list.
+  /** @returns {Place | undefined} */
+  #place() {
+    const rows = this.#presentRows();
+    const index = rows.findIndex(({ node }) => node.getBoundingClientRect().bottom > 0);
+    if (scrollY === 0 || index < 0) return undefined;
+    return { id: rows[index].id, index, top: rows[index].node.getBoundingClientRect().top };
+  }
+
+  // After a reload, reads on to the row that was on the screen, or to about where it was, and scrolls there.
+  async #returnToPlace() {
+    const { id, index = 0, top = 0 } = this.#view.wantedPlace ?? {};
+    if (id === undefined) return;
+
+    /** @type {Row[]} */
+    const rows = this.#presentRows();
+    let next = this.#next ?? null;
+    const wanted = () => rows.findIndex((row) => row.id === id);
+    // The rows below it must fill the screen.
+    const rowsNeeded = () => (wanted() < 0 ? index + POLLED_ROWS_MAX : wanted() + SCREEN_ROWS_MAX);
+    for (let pages = 1; next !== null && rows.length < rowsNeeded() && pages < CATCH_UP_PAGES_MAX; pages++) {
+      const page = await this.#source.read(next);
+      rows.push(...page.rows);
+      next = page.next;
+    }
+    this.#view.wantedPlace = undefined;
+    this.#show(rows, next);
+
+    const row = this.#rows.find((shown) => shown.id === id) ?? this.#rows[index] ?? this.#rows.at(-1);
+    // The user may have scrolled meanwhile.
+    if (row?.node.isConnected && scrollY === 0) scrollBy(0, row.node.getBoundingClientRect().top - top);
   }
 
   /** @param {() => Promise<void>} task */

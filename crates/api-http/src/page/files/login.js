@@ -1,39 +1,26 @@
-// Logging in, by an access key or by a link.
+// What is shown in place of the views while nobody is logged in.
 
-import { basicAuthorization, call, logIn, toApiError } from './api.js';
+import { basicAuthorization, logIn, toApiError } from './api.js';
 import { trustSteps } from './certificate.js';
-import { el, find, sentence } from './dom.js';
+import { el, find } from './dom.js';
 
-const PASS_PREFIX = '#pass=';
 /** @param {string} text */
 const code = (text) => el('code', {}, text);
-const isUnencrypted = () =>
+export const isUnencrypted = () =>
   location.protocol === 'http:' && !/^(localhost|127\..*|\[::1\])$/.test(location.hostname);
 const httpsUrl = () => `https://${location.host}${location.pathname}${location.search}${location.hash}`;
 
-// Logs in if the URL has a pass. It stays in the URL until it was used.
-export async function logInByLink() {
-  if (!location.hash.startsWith(PASS_PREFIX)) return;
-  // What others could read is sent only where that is allowed.
-  const refused = isUnencrypted() ? await call('GET', '/-/state').then(() => null, toApiError) : null;
-  if (refused?.why === 'https') return;
-  await logIn(`Bearer ${location.hash.slice(PASS_PREFIX.length)}`).catch(() => {});
-  removePassFromUrl();
-}
+/** @param {string} title @param {...Child} content */
+const screen = (title, ...content) =>
+  el('section', { class: 'login', 'aria-labelledby': 'title' }, el('h1', { id: 'title', tabindex: '-1' }, title), ...content);
 
-const removePassFromUrl = () => history.replaceState(history.state, '', location.pathname + location.search);
+// For a login or a logout that is under way. `problem` may be empty.
+/** @param {string} title @param {string} problem */
+export const waitingView = (title, problem) => screen(title, el('p', { role: 'alert', class: 'problem' }, problem));
 
-// What is shown instead of pictures. It goes away by itself once somebody is logged in.
-/** @param {import('./api.js').ApiError} refused */
-export function loginView({ why, message }) {
-  return why === 'https' ? httpsPrompt() : form(why === 'ended' ? sentence(message) : '');
-}
-
-function httpsPrompt() {
-  return el(
-    'section',
-    { class: 'login', 'aria-labelledby': 'title' },
-    el('h1', { id: 'title', tabindex: '-1' }, 'Continue with HTTPS'),
+export function httpsPrompt() {
+  return screen(
+    'Continue with HTTPS',
     el(
       'p',
       {},
@@ -44,9 +31,10 @@ function httpsPrompt() {
   );
 }
 
-/** @param {string} line */
-function form(line) {
-  const problem = el('p', { role: 'alert', class: 'problem' }, line);
+// `reason`: why the form is shown; may be empty.
+/** @param {string} reason */
+export function loginForm(reason) {
+  const problem = el('p', { role: 'alert', class: 'problem' });
   /** @param {string} label @param {Attributes} attributes */
   const field = (label, attributes) =>
     el(
@@ -62,18 +50,19 @@ function form(line) {
     const [id, secret] = ['id', 'secret'].map((name) => find(HTMLInputElement, `.login [name=${name}]`));
     problem.textContent = '';
     button.setAttribute('aria-busy', 'true');
-    await logIn(basicAuthorization(id.value.trim(), secret.value.trim())).catch((error) => {
+    try {
+      await logIn(basicAuthorization(id.value.trim(), secret.value.trim()));
+      location.reload();
+    } catch (error) {
       const { why, message } = toApiError(error);
-      const reason = why === 'login' ? 'the id or the secret is wrong' : message;
-      problem.textContent = `Not logged in: ${reason}.`;
+      problem.textContent = `Not logged in: ${why === 'login' ? 'the id or the secret is wrong' : message}.`;
       secret.select();
-    });
-    button.removeAttribute('aria-busy');
+      button.removeAttribute('aria-busy');
+    }
   };
-  return el(
-    'section',
-    { class: 'login', 'aria-labelledby': 'title' },
-    el('h1', { id: 'title', tabindex: '-1' }, 'Log in'),
+  return screen(
+    'Log in',
+    reason && el('p', { role: 'alert', class: 'notice' }, reason),
     el('p', {}, 'On a board, ', code('sudo rusty-kv page'), ' prints a link that logs you in.'),
     isUnencrypted() && trustSteps(),
     el('h2', {}, 'Or use an access key'),

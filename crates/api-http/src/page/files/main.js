@@ -10,14 +10,17 @@
 // Views that were left are kept for a while, so that going back leads to the same place in them.
 // Every view catches up when it comes back into sight, and polls while it shows the present.
 
-import { call, events } from './api.js';
+import { events } from './api.js';
 import { daysView } from './camera.js';
 import * as cluster from './status-line.js';
 import { dayView } from './day.js';
+import { closeDialogs } from './dialogs.js';
 import { el, find, isPlainClick, itemOf, updateLiveTexts } from './dom.js';
 import { folderView } from './folder.js';
-import { logInByLink, loginView } from './login.js';
 import { clusterView } from './cluster-view.js';
+import { savedPlace, savePlace } from './place.js';
+import { clearReports, placeReports } from './reports.js';
+import { beginSession, hasLoginLink } from './session.js';
 import { keptView, startView } from './start.js';
 import { midnight } from './times.js';
 import { trashView } from './trash.js';
@@ -29,6 +32,7 @@ const REFRESH_MS = 15_000;
 const content = find(HTMLElement, '#content');
 /** @type {Map<number, View>} */
 const views = new Map();
+// `null` before and after the login.
 /** @type {View | null} */
 let current = null;
 let refreshedAtMs = Date.now();
@@ -38,13 +42,13 @@ function show({ isBack = false, isFirst = false } = {}) {
   if (current) leave(current);
   const id = history.state?.id ?? 0;
   const before = isBack ? views.get(id) : null;
-  current = before?.address === location.search ? before : createView();
+  current = before?.address === location.search ? before : createView(isFirst ? savedPlace() : undefined);
   current.reached = reached;
   views.delete(id);
   views.set(id, current);
   if (views.size > CACHED_VIEWS_MAX) views.delete([...views.keys()][0]);
-  const form = content.querySelector('.login');
-  content.replaceChildren(form ?? '', current.root);
+  content.replaceChildren(current.root);
+  placeReports();
   for (const [image, source] of current.stopped) image.src = source;
   document.title = current.title;
   for (const link of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('header nav a'))) {
@@ -53,8 +57,7 @@ function show({ isBack = false, isFirst = false } = {}) {
     else link.removeAttribute('aria-current');
   }
   scrollTo(0, current.scroll);
-  if (form) find(HTMLElement, 'input, a', form).focus();
-  else if (!isFirst) (current.focus ?? current.root.querySelector('h1'))?.focus({ preventScroll: true });
+  if (!isFirst) (current.focus ?? current.root.querySelector('h1'))?.focus({ preventScroll: true });
   if (current === before) refresh(true);
 }
 
@@ -71,6 +74,8 @@ function refresh(isReturn) {
 // Pictures that are still on their way would keep others waiting.
 /** @param {View} view */
 function leave(view) {
+  closeDialogs();
+  clearReports({ keepsUndo: true });
   view.leave?.();
   view.scroll = scrollY;
   const focus = document.activeElement;
@@ -80,7 +85,8 @@ function leave(view) {
   for (const image of loading) image.removeAttribute('src');
 }
 
-function createView() {
+/** @param {Place} [wantedPlace] */
+function createView(wantedPlace) {
   const params = new URLSearchParams(location.search);
   const root = el('div', { class: 'view' });
   /** @param {string} title */
@@ -95,16 +101,16 @@ function createView() {
     view.address = location.search;
   };
   /** @type {View} */
-  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], setTitle, setUrl };
+  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], wantedPlace, setTitle, setUrl };
   const key = params.get('file');
   const name = params.get('folder');
   const isDay = !Number.isNaN(midnight(params.get('day') ?? '').getTime());
-  if (key !== null) openViewer(view, params, { go, forget, originWith });
+  if (key !== null) openViewer(view, params, { go, originWith });
   else if (params.has('cluster')) clusterView(view);
   else if (params.has('trash')) trashView(view, params.get('trash') ?? '');
   else if (name === null) startView(view);
   else if (name === 'kept/' && !params.has('order')) keptView(view);
-  else if (params.has('lapse') && isDay) openViewer(view, params, { go, forget, originWith });
+  else if (params.has('lapse') && isDay) openViewer(view, params, { go, originWith });
   else if (isDay) dayView(view, name, params, go);
   else if (params.has('order') || !name) folderView(view, name, params.get('order'));
   else daysView(view, name);
@@ -126,12 +132,6 @@ function go(address, { isBeside = false } = {}) {
   show();
 }
 
-// Takes a file that was deleted out of all views that show it.
-/** @param {string} key */
-function forget(key) {
-  for (const { root } of views.values()) itemOf(root, key)?.remove();
-}
-
 // The URL of the view from which the present one was opened, if that lists this file.
 /** @param {string} key */
 function originWith(key) {
@@ -139,11 +139,13 @@ function originWith(key) {
   return origin && itemOf(origin.root, key) ? `/${origin.address}` : undefined;
 }
 
-events.addEventListener('removed', ({ detail }) => forget(detail));
+events.addEventListener('removed', ({ detail: key }) => {
+  for (const { root } of views.values()) itemOf(root, key)?.remove();
+});
 
 document.addEventListener('click', (event) => {
   const link = event.target instanceof Element ? event.target.closest('a') : null;
-  if (!link?.href || !isPlainClick(event) || event.defaultPrevented) return;
+  if (!current || !link?.href || !isPlainClick(event) || event.defaultPrevented) return;
   if (link.getAttribute('href') === '#content') content.focus();
   else if (link.origin !== location.origin || link.pathname !== '/' || link.hash) return;
   else go(link.href);
@@ -162,34 +164,35 @@ addEventListener('keydown', (event) => {
 
 addEventListener('scroll', () => current?.scrolled?.(), { passive: true });
 
-addEventListener('popstate', async () => {
+addEventListener('popstate', () => {
   // Somebody has opened a link that logs in where the page was open already.
-  await logInByLink();
-  show({ isBack: true });
+  if (hasLoginLink()) location.reload();
+  else if (current) show({ isBack: true });
 });
 
-events.addEventListener('refused', ({ detail }) => {
-  if (!['login', 'ended', 'https'].includes(detail.why ?? '') || content.querySelector('.login')) return;
-  document.body.classList.add('logged-out');
-  content.prepend(loginView(detail));
-  find(HTMLElement, '.login input, .login a', content).focus();
-});
-events.addEventListener('login', () => {
-  document.body.classList.remove('logged-out');
-  content.querySelector('.login')?.remove();
-  content.querySelector('h1')?.focus();
-});
-
-events.addEventListener('uploaded', () => refresh(true));
-
-find(HTMLElement, '#leave').addEventListener('click', async () => {
-  await call('POST', '/-/logout').catch(() => {});
-  location.assign('/');
+events.addEventListener('ended', () => {
+  if (current) leave(current);
+  current = null;
+  // A video that has only left the page would go on loading.
+  for (const video of [...views.values()].flatMap(({ root }) => [...root.querySelectorAll('video')])) {
+    video.removeAttribute('src');
+    video.load();
+  }
+  views.clear();
+  savePlace(null);
 });
 
-document.addEventListener('visibilitychange', () => refresh(true));
+events.addEventListener('changed', () => refresh(true));
+
+document.addEventListener('visibilitychange', () => {
+  // A phone may discard a hidden tab without a further event.
+  savePlace(current);
+  refresh(true);
+});
+addEventListener('pagehide', () => savePlace(current));
 setInterval(() => refresh(false), REFRESH_MS);
 history.scrollRestoration = 'manual';
-await logInByLink();
-cluster.startPolling();
-show({ isFirst: true });
+if (await beginSession()) {
+  cluster.startPolling();
+  show({ isFirst: true });
+}

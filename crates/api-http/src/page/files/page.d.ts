@@ -9,11 +9,11 @@ type Why =
 type Failure = { why?: Why; line?: string };
 
 type Kind = 'picture' | 'video' | 'other';
-type StoredFile = { key: string; size: number; revision: number; time: string | null; is_dated: boolean; kind: Kind };
+/** `arrived`: what a camera's tile shows instead of `time`, which has no zone then. */
+type StoredFile = { key: string; size: number; revision: number; time: string | null; is_dated: boolean; kind: Kind; arrived?: string };
 type Timed = { time: string | null };
 type Entry = StoredFile | { folder: string };
-/** `others`: more files, so that there is one of each of the viewer's days that this one spans. */
-type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; others?: StoredFile[]; count?: number };
+type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; count?: number };
 /** Where the next call continues; `null` after the last one. */
 type Next = string | null;
 
@@ -125,23 +125,30 @@ interface Responses {
   };
   '/-/trashes': Trash[];
   '/-/trash': { entries: TrashEntry[]; next: Next };
-  '/-/move-to-trash': { id: string | null };
+  '/-/move-to-trash': null;
   '/-/restore': { key: string };
-  '/-/restore-folder': { restored: number; renamed: number; failures: string[]; next: Next };
+  '/-/restore-folder': { restored: number; renamed: number; moved: number; failures: string[]; next: Next };
   '/-/download-size': { files: number; bytes: number };
   '/-/share': { token: string; until_s: number };
+  '/-/album': { album: string };
+  '/-/prepare-move': { key: string; hash: string; is_new: boolean };
   '/-/move': { key: string };
+  '/-/kept': { key: string | null };
   '/-/keep': { key: string };
   '/-/upload': { key: string; is_new: boolean };
   '/-/prepare-upload': null;
   '/-/delete': null;
   '/-/login': unknown;
-  '/-/logout': unknown;
+  '/-/logout': { is_everywhere: boolean };
 }
 
 // ---- The page's own.
 
 type Query = Record<string, string | string[] | number | null | undefined>;
+
+/** `isOptional`: the page works without the answer, so a timeout says nothing about the connection. */
+type CallOptions = { headers?: HeadersInit; timeout?: number; priority?: RequestPriority; isOptional?: boolean };
+type Call = <P extends keyof Responses>(method: 'GET' | 'POST', path: P, query?: Query, options?: CallOptions) => Promise<Responses[P]>;
 
 type Leaf = Node | string | false | null | undefined;
 /** What `el` accepts as a child. It flattens two levels of arrays. */
@@ -168,9 +175,14 @@ interface View {
   shownKey?: string;
   reached?: string;
   leave?(): void;
+  /** Where the user is in this view. After a reload, the view gets that as `wantedPlace`. */
+  place?(): Place | undefined;
+  wantedPlace?: Place;
 }
+/** A row of a list, with its position there and on the screen; or the file in the viewer. */
+type Place = { id: string; index?: number; top?: number; isPlaying?: boolean };
 type Go = (address: string, options?: { isBeside?: boolean }) => void;
-type Routes = { go: Go; forget(key: string): void; originWith(key: string): string | undefined };
+type Routes = { go: Go; originWith(key: string): string | undefined };
 
 /** A heading and whatever else stands above some rows. The last element gets the rows. */
 type Group = { id: string; render(): HTMLElement[] };
@@ -197,8 +209,35 @@ interface PlayerOwner {
   /** The reel has been played, but the day goes on. */
   ranOut(): void;
 }
-/** Restores an entry of the trash, and resolves to why not. */
-type Restorer = () => Promise<import('./api.js').ApiError | null>;
+
+type FileVersion = { key: string; revision: number };
+/** What became of a request that changes something; outcome.js explains the states. */
+type Outcome<T> = { state: 'done'; result: T } | Unsuccessful;
+type Unsuccessful = { state: 'refused' | 'not-executed' | 'unknown'; error: import('./api.js').ApiError };
+/** The part of a change that concerns one file. */
+interface Step {
+  /** Equal for steps that do the same. */
+  id: string;
+  key: string;
+  /** Resolves to the file's new key. `isInDoubt`: an earlier attempt may have taken effect. */
+  send(isInDoubt: boolean): Promise<string>;
+  /** The step that takes this one back, and does no harm if this one has had no effect. */
+  inverse?(): Step | undefined;
+  onOutcome?(outcome: Outcome<string>): void;
+  outcome?: Outcome<string>;
+}
+interface Change {
+  verb: 'Deleted' | 'Moved' | 'Moved back' | 'Kept' | 'Restored';
+  steps: Step[];
+  /** It is about the one file that is shown, and needs a message only for a failure or for *Undo*. */
+  isSingle?: boolean;
+  isStopped?(): boolean;
+  /** For a change that is itself an *Undo*: what that button does if steps are left. */
+  retry?(): void;
+  /** These get the new keys, once all steps are done or taken back. */
+  onDone?(keys: string[]): void;
+  onUndone?(keys: string[]): void;
+}
 
 /** A camera or an album on the start page. */
 type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; wrong_clock?: Timed };
@@ -206,25 +245,33 @@ type AlbumIndex = { cameras: Tile[]; albums: Tile[]; deleting: string[]; isIndex
 
 interface UploadJob {
   file: File;
+  album: string;
   key: string;
   row: HTMLElement;
   status: HTMLElement;
-  state: 'waiting' | 'sending' | 'stored' | 'failed';
+  state: 'waiting' | 'sending' | 'stored' | 'failed' | 'cancelled' | 'unknown';
   sent: number;
+  /** An attempt may have stored the file. */
+  isInDoubt: boolean;
   stop?: AbortController;
+  request?: XMLHttpRequest;
 }
 
 /** The `detail` of each event between the page's modules. */
 interface EventDetails {
   answered: null;
   refused: import('./api.js').ApiError;
-  login: null;
+  /** The login is over. Every module drops what it shows. */
+  ended: null;
+  /** Another tab has logged in with another access key. */
+  'other-login': null;
   /** A picture has come from the node, and not from the browser's cache. */
   picture: null;
   /** The key of a file that was deleted or moved. */
   removed: string;
   state: null;
-  uploaded: null;
+  /** This page has added files, or brought them back. */
+  changed: null;
 }
 interface PageEvents {
   addEventListener<T extends keyof EventDetails>(

@@ -139,6 +139,25 @@ export class Player {
     }
   }
 
+  // Plays the videos of the reel one after the other, for a day that has no picture for a time lapse.
+  playVideos() {
+    this.rest();
+    const { video } = this;
+    if (!video) return;
+    video.onended = () => {
+      if (this.video !== video || this.at === this.reel.files.length - 1) return;
+      this.step(this.at + 1);
+      this.playVideos();
+    };
+
+    // Browsers may start a video with sound only right after a tap. One that cannot be played says so by itself.
+    video.play().catch(({ name }) => {
+      if (name !== 'NotAllowedError') return;
+      video.muted = true;
+      video.play().catch(() => {});
+    });
+  }
+
   // Stops moving, and leaves the stage as it is until the next call.
   /** @param {'stepping' | 'playing'} mode */
   suspend(mode) {

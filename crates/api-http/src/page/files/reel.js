@@ -1,7 +1,7 @@
 // A reel is the list through which the viewer moves without asking the node: a day, or an hour of a very full day.
 
 import { readWithRetry } from './api.js';
-import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
+import { dayOfFile, hourOfFile, timeOn, withOffset, zoneQuery } from './times.js';
 
 const PAGE_FILES = 500;
 const REEL_FILES_MAX = 10_000;
@@ -17,7 +17,7 @@ async function readReel(folder, span, isWanted) {
   /** @type {Next | undefined} */
   let from;
   while (files.length < REEL_FILES_MAX && isWanted()) {
-    const found = await readWithRetry('/-/day', { in: folder, since, until, from, most: PAGE_FILES });
+    const found = await readWithRetry('/-/day', { in: folder, since, until, from, most: PAGE_FILES, ...zoneQuery() });
     files.push(...found.entries.filter((entry) => 'key' in entry));
     from = found.next;
     if (from === null) return { files: files.reverse(), before: found.before ?? null, after: found.after ?? null, until: span[1] };

@@ -1,28 +1,27 @@
 // Downloads a day or an album, and acts on several files of a list.
 
-import { call, emit, toApiError } from './api.js';
-import { cluster } from './status-line.js';
-import { dismissButton, showDialog } from './dialogs.js';
-import { announce, buildUrl, counted, el, find, formatSize } from './dom.js';
+import { chooseAlbum } from './album-dialog.js';
+import { call, toApiError } from './api.js';
+import { runChange } from './changes.js';
+import { confirmDelete } from './dialogs.js';
+import { buildUrl, counted, el, find, formatSize, setText } from './dom.js';
 import { icon } from './items.js';
-import { lastAlbumIndex, loadAlbums } from './albums.js';
-import { formatDuration, utcOffsetMinutes } from './times.js';
-import { albumRoot } from './upload.js';
+import { placeReports } from './reports.js';
+import { deleteStep, keepStep, moveStep } from './steps.js';
+import { formatDuration, zoneQuery } from './times.js';
 
 // The names of selected files travel in the URL, and a request's head has at most 32 KiB.
 const URL_MAX_BYTES = 24_000;
-
-/** @typedef {{ key: string, revision: string }} Selected */
 
 /** @param {number} count */
 const fileCount = (count) => counted(count, 'file');
 
 // Starts the download of an archive, and returns what to say about it.
-/** @param {string} folder @param {Query} query @param {Selected[]} chosen */
+/** @param {string} folder @param {Query} query @param {FileVersion[]} chosen */
 async function download(folder, query, chosen = []) {
   const name = chosen.map(({ key }) => key.slice(folder.length));
   const revisions = chosen.map(({ revision }) => revision).join('.') || undefined;
-  const all = { in: folder, ahead: utcOffsetMinutes(), ...query, name, revisions };
+  const all = { in: folder, ...zoneQuery(), ...query, name, revisions };
   const href = buildUrl('/-/download', all);
   if (href.length > URL_MAX_BYTES) return 'Not downloaded: select fewer files, or download the whole day or album.';
   try {
@@ -69,101 +68,52 @@ function startSelection(view, folder, opener) {
   let isBusy = false;
   let isOver = false;
 
-  /** @param {Element} link @returns {Selected} */
-  const fileOf = ({ parentElement: item }) => ({ key: item?.dataset.key ?? '', revision: item?.dataset.revision ?? '' });
+  /** @param {Element} link @returns {FileVersion} */
+  const fileOf = ({ parentElement: item }) => ({ key: item?.dataset.key ?? '', revision: Number(item?.dataset.revision) });
 
-  /** @param {string} key */
-  function drop(key) {
-    links().find((link) => fileOf(link).key === key)?.parentElement?.remove();
-    emit('removed', key);
-  }
+  const showCount = () => setText(status, `${fileCount(checked().length)} selected`);
 
-  /** @param {string} label @param {(chosen: Selected[]) => Promise<string | undefined>} act */
-  function action(label, act) {
+  // `act` may return what to say. `needs`: the right without which the button is hidden.
+  /** @param {string} label @param {(chosen: FileVersion[]) => Promise<string | void>} act @param {string} [needs] */
+  function action(label, act, needs) {
     async function onclick() {
       const chosen = checked().map(fileOf);
       if (isBusy) return;
       isBusy = true;
-      bar.setAttribute('aria-busy', 'true');
+      buttons.setAttribute('aria-busy', 'true');
       const result = chosen.length
         ? await act(chosen).catch((error) => `Not done: ${toApiError(error).message}.`)
         : 'Select some files first.';
       if (result) status.textContent = result;
-      bar.removeAttribute('aria-busy');
+      else showCount();
+      buttons.removeAttribute('aria-busy');
       isBusy = false;
     }
-    return el('button', { type: 'button', class: label === 'Delete' && 'danger', onclick }, label);
+    return el('button', { type: 'button', class: label === 'Delete' && 'danger', 'data-needs': needs, onclick }, label);
   }
 
-  // Stops at the first failure that is not about one file, and when "Done" is pressed.
-  /** @type {(chosen: Selected[], verb: string, change: (file: Selected) => Promise<unknown>) => Promise<string>} */
-  async function applyToEach(chosen, verb, change) {
-    let done = 0;
-    let reason = '';
-    for (const file of chosen) {
-      if (isOver) break;
-      status.textContent = `${verb} ${done} of ${fileCount(chosen.length)}…`;
-      try {
-        await change(file);
-        done++;
-      } catch (error) {
-        const { why, message } = toApiError(error);
-        reason = message;
-        if (why === 'gone') drop(file.key);
-        if (why !== 'gone' && why !== 'changed') break;
-      }
-    }
-    return `${verb} ${done < chosen.length ? `${done} of ` : ''}${fileCount(chosen.length)}${reason && `: ${reason}`}.`;
+  // "Done" stops it after the present file.
+  /** @param {Change['verb']} verb @param {Step[]} steps */
+  async function change(verb, steps) {
+    await runChange({ verb, steps, isStopped: () => isOver, onUndone: end });
   }
 
-  /** @param {Selected[]} chosen */
+  /** @param {FileVersion[]} chosen */
   async function move(chosen) {
-    const to = await chooseAlbum(chosen.length, folder);
-    if (!to) return undefined;
-    return applyToEach(chosen, 'Moved', async (file) => {
-      const { key } = await call('POST', '/-/move', { ...file, to });
-      if (key !== file.key) drop(file.key);
-    });
+    const button = el('button', { value: 'yes', class: 'main' }, 'Move');
+    const album = await chooseAlbum(bar, `Move ${fileCount(chosen.length)}`, button, { id: 'move', excluded: folder });
+    if (album) await change('Moved', chosen.map((file) => moveStep(file, album)));
   }
 
-  /** @param {Selected[]} chosen */
+  /** @param {FileVersion[]} chosen */
   async function remove(chosen) {
     const trashes = await call('GET', '/-/trashes');
     const trash_s = trashes.find(({ name }) => folder.startsWith(`${name}/`))?.keep_s;
     const consequence = trash_s
       ? `Deleted files stay in the trash for up to ${formatDuration(trash_s, { isExact: true })}.`
       : 'Deleted files cannot be brought back.';
-    const buttons = [el('button', { value: 'yes', class: 'danger' }, 'Delete'), dismissButton('Cancel', true)];
-    if (!(await showDialog(`Delete ${fileCount(chosen.length)}?`, [el('p', {}, consequence)], buttons))) return undefined;
-    /** @type {string[]} */
-    const ids = [];
-    const result = await applyToEach(chosen, 'Deleted', async (file) => {
-      const deleted = await call('POST', trash_s ? '/-/move-to-trash' : '/-/delete', file);
-      if (deleted?.id) ids.push(deleted.id);
-      drop(file.key);
-    });
-    undo.hidden = !ids.length;
-    undo.onclick = () => restore(ids);
-    return result;
-  }
-
-  // After a failure, the button continues with the remaining files.
-  /** @param {string[]} ids */
-  async function restore(ids) {
-    if (isBusy) return;
-    isBusy = true;
-    try {
-      for (; ids.length; ids.shift()) {
-        status.textContent = `Restoring ${fileCount(ids.length)}…`;
-        await call('POST', '/-/restore', { bucket: folder.split('/')[0], id: ids[0] });
-      }
-      announce('Restored.');
-      end();
-      view.refresh?.(true);
-    } catch (error) {
-      status.textContent = `${fileCount(ids.length)} not restored: ${toApiError(error).message}. See Trash.`;
-    }
-    isBusy = false;
+    if (!(await confirmDelete(bar, `Delete ${fileCount(chosen.length)}?`, null, consequence))) return;
+    await change('Deleted', chosen.map((file) => deleteStep(file, Boolean(trash_s))));
   }
 
   function update() {
@@ -176,7 +126,7 @@ function startSelection(view, folder, opener) {
   function check(some, isChecked) {
     if (isBusy) return;
     for (const link of some) link.setAttribute('aria-checked', String(isChecked));
-    status.textContent = `${fileCount(checked().length)} selected`;
+    showCount();
   }
   /** @param {Event} event */
   function toggle(event) {
@@ -186,40 +136,33 @@ function startSelection(view, folder, opener) {
     check([link], link.getAttribute('aria-checked') === 'false');
   }
   function end() {
+    if (isOver) return;
     isOver = true;
     added.disconnect();
     root.removeEventListener('click', toggle);
     root.removeEventListener('keydown', toggle);
     for (const link of links()) for (const name of ['role', 'aria-checked']) link.removeAttribute(name);
     bar.remove();
+    placeReports();
     view.keys = keys;
     opener.hidden = false;
     opener.focus({ preventScroll: true });
   }
 
-  const viewer = cluster?.viewer;
-  const undo = el('button', { type: 'button', class: 'main', hidden: true }, 'Undo');
   const all = () => check(links(), checked().length < links().length);
+  const buttons = el(
+    'div',
+    { class: 'actions' },
+    action('Download', (chosen) => download(folder, {}, chosen)),
+    !folder.startsWith('kept/') && action('Keep', (chosen) => change('Kept', chosen.map(keepStep)), 'keep'),
+    action('Move', move, 'change'),
+    action('Delete', remove, 'change'),
+  );
   const bar = el(
     'div',
     { class: 'selection', role: 'group', 'aria-label': 'Selected files' },
-    el(
-      'div',
-      {},
-      status,
-      undo,
-      el('button', { type: 'button', onclick: all }, 'All shown'),
-      el('button', { type: 'button', onclick: end }, 'Done'),
-    ),
-    el(
-      'div',
-      {},
-      action('Download', (chosen) => download(folder, {}, chosen)),
-      viewer?.may_keep &&
-        !folder.startsWith('kept/') &&
-        action('Keep', (chosen) => applyToEach(chosen, 'Kept', (file) => call('POST', '/-/keep', file))),
-      viewer?.may_delete && [action('Move', move), action('Delete', remove)],
-    ),
+    el('div', {}, status, el('button', { type: 'button', onclick: all }, 'All shown'), el('button', { type: 'button', onclick: end }, 'Done')),
+    buttons,
   );
   const added = new MutationObserver(update);
   added.observe(root, { childList: true, subtree: true });
@@ -227,33 +170,10 @@ function startSelection(view, folder, opener) {
   root.addEventListener('keydown', toggle);
   // Before the files, so that the keyboard reaches it without passing a list that keeps growing.
   opener.parentElement?.after(bar);
+  placeReports();
   opener.hidden = true;
   view.keys = { ...keys, Escape: end };
   update();
   check([], false);
   find(HTMLElement, '[role=checkbox]', root).focus({ preventScroll: true });
-}
-
-// Resolves to the folder of an album, or to nothing.
-/** @param {number} count @param {string} from */
-async function chooseAlbum(count, from) {
-  await loadAlbums();
-  const albums = lastAlbumIndex.albums.map(({ folder }) => folder).filter((folder) => folder !== from).sort();
-  const options = albums.map((folder) => el('option', { value: folder }, folder.slice(0, -1)));
-  const choice = el('select', { onchange: updateNote }, el('option', { value: '' }, 'New album'), options);
-  const nameInput = el('input', { required: true, pattern: '.*[^\\s.\\/].*', maxlength: 200, autocomplete: 'off' });
-  const named = el('label', {}, 'Name ', nameInput);
-  const note = el('p', { class: 'note' });
-  const album = () => choice.value || `${albumRoot()}${nameInput.value.trim().replace(/^\/+|\/+$/g, '')}/`;
-  function updateNote() {
-    nameInput.disabled = named.hidden = choice.value !== '';
-    const bucket = lastAlbumIndex.deleting.find((folder) => album().startsWith(folder));
-    note.textContent =
-      (choice.value ? '' : `It becomes a folder in ${albumRoot()}. `) +
-      (bucket ? `A rule of ${bucket} deletes old files. It will delete these too.` : '');
-  }
-  updateNote();
-  const buttons = [el('button', { value: 'yes', class: 'main' }, 'Move'), dismissButton('Cancel')];
-  const isAgreed = await showDialog(`Move ${fileCount(count)}`, [el('label', {}, 'Album ', choice), named, note], buttons);
-  return isAgreed ? album() : undefined;
 }

@@ -9,8 +9,8 @@ const DURATIONS = { '1 hour': 3_600, '1 day': 86_400, '7 days': 604_800 };
 // The board makes the smaller copy of a picture first, and waits up to 20 s for it.
 const CALL_TIMEOUT_MS = 30_000;
 
-/** @param {StoredFile} file */
-export function share({ key, revision, kind }) {
+/** @param {Element} owner @param {StoredFile} file */
+export function share(owner, { key, revision, kind }) {
   const options = Object.entries(DURATIONS).map(([label, value]) => el('option', { value }, label));
   const duration = el('select', { onchange: create }, options);
   duration.selectedIndex = 1;
@@ -60,5 +60,5 @@ export function share({ key, revision, kind }) {
     el('label', {}, original, ' Share the original. It may contain the location where it was taken.'),
     el('label', {}, 'Link ', link),
   ];
-  showDialog('Share a link', [el('p', {}, note), fields, status], [copy, dismissButton('Close')]);
+  showDialog(owner, 'Share a link', [el('p', {}, note), fields, status], [copy, dismissButton('Close')]);
 }

@@ -7,7 +7,7 @@ import { cluster } from './status-line.js';
 import { bdi, el, errorParagraph, fileUrl, find, folderUrl, loadingNote, setChildren, withLiveText } from './dom.js';
 import { icon, thumbnail } from './items.js';
 import { loadAlbums } from './albums.js';
-import { fullDateTime, timeAgo, UNKNOWN_DATE, utcOffsetMinutes } from './times.js';
+import { fullDateTime, timeAgo, UNKNOWN_DATE, zoneQuery } from './times.js';
 
 // How many earlier files are tried if the newest picture cannot be shown.
 const EARLIER_MAX = 8;
@@ -23,6 +23,7 @@ export function startView(view) {
     'div',
     {},
     el('h2', {}, 'There are no pictures to show yet'),
+    el('p', { 'data-for-uploaders': true }, 'To add pictures from this device, press ', el('strong', {}, 'Upload'), '.'),
     needsBucket(),
     el('p', {}, 'To set up a camera, type on a board:'),
     command('sudo rusty-kv camera add NAME'),
@@ -30,10 +31,11 @@ export function startView(view) {
   view.root.append(title, cameraList.root, albumsHeading, albumList.root);
   view.setTitle('Cameras');
   loadOnRefresh(view, undefined, ({ cameras, albums, isIndexing }) => {
-    // "No picture yet" might not be true.
+    // "No pictures" might not be true.
     cameraList.update(cameras.filter(({ newest }) => newest || !isIndexing));
     albumList.update(albums);
     markSilent();
+    offerUpload(nothingYet);
     title.textContent = albums.length && !cameras.length ? 'Albums' : 'Cameras';
     view.setTitle(title.textContent);
     albumsHeading.hidden = !albums.length || !cameras.length;
@@ -114,57 +116,95 @@ function markSilent() {
 }
 events.addEventListener('state', markSilent);
 
+// What the viewer may do can arrive after the albums.
+/** @param {ParentNode} root */
+function offerUpload(root) {
+  root.querySelector('[data-for-uploaders]')?.toggleAttribute('hidden', !cluster?.viewer.may_upload);
+}
+events.addEventListener('state', () => offerUpload(document));
+
+/** @type {(a?: StoredFile, b?: StoredFile) => boolean} */
+const isSameFile = (a, b) => a?.key === b?.key && a?.revision === b?.revision;
+
+// The time on a tile is always that of the picture in it, which need not be the newest one.
 /** @param {Tile} tile @param {boolean} isAlbum */
 function tileOf({ title, camera }, isAlbum) {
   const when = el('time');
   const picture = el('a', { class: 'newest' });
   const link = el('a', {}, bdi(title));
   const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
+  const standIn = el('p', { hidden: true }, 'The newest picture cannot be shown.');
   const notice = el('div');
-  const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when), notice);
-  /** @type {number | null | undefined} */
-  let shown = null;
+  const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when), standIn, notice);
+  /** @type {StoredFile | undefined} */
+  let newest;
+  // The file that is in the tile, and the one that replaces it once it has loaded.
+  /** @type {StoredFile | undefined} */
+  let shown;
+  /** @type {StoredFile | undefined} */
+  let coming;
+
+  /** @param {StoredFile} [file] */
+  function showTime(file) {
+    shown = file;
+    const time = isAlbum ? file?.time : (file?.arrived ?? file?.time);
+    const date = time ? new Date(time) : null;
+    withLiveText(when, () => (date ? timeAgo(date) : file ? UNKNOWN_DATE : 'No pictures'));
+    when.dateTime = date?.toISOString() ?? '';
+    when.title = date ? fullDateTime(date) : '';
+  }
+
+  // `tries`: how many earlier files may still be tried in place of this one.
   /** @type {(file: StoredFile, tries: number) => void} */
-  const show = (file, tries) => {
-    const newest = shown;
+  function show(file, tries) {
+    coming = file;
+    const isNewest = isSameFile(file, newest);
     const tryEarlier = async () => {
       let earlier = file;
       for (let left = tries; left > 0; left--) {
-        const found = await readWithRetry('/-/file', { key: earlier.key, ahead: utcOffsetMinutes() }).catch(() => null);
-        if (!found?.earlier || shown !== newest) return;
+        const found = await readWithRetry('/-/file', { key: earlier.key, ...zoneQuery() }).catch(() => null);
+        if (!found?.earlier || coming !== file) return;
         earlier = found.earlier;
         if (earlier.kind === 'picture') return show(earlier, left - 1);
       }
     };
-    const next = thumbnail(file, `Newest picture of ${title}`, tryEarlier);
+    const next = thumbnail(file, `${isNewest ? 'Newest' : 'Earlier'} picture of ${title}`, tryEarlier);
     const image = next.querySelector('img');
     const change = () => {
+      if (coming !== file) return;
       picture.href = isAlbum ? link.href : fileUrl(file.key);
       picture.replaceChildren(next);
+      standIn.hidden = isNewest;
+      showTime(file);
     };
     // The old picture stays until the new one is there.
     if (!picture.querySelector('img') || !image) return change();
     image.loading = 'eager';
     image.addEventListener('load', change, { once: true });
     image.addEventListener('error', change, { once: true });
-  };
+  }
+
+  function showNothing() {
+    coming = undefined;
+    picture.removeAttribute('href');
+    picture.replaceChildren(el('span', { class: 'thumbnail' }, icon('camera')));
+    standIn.hidden = true;
+    showTime();
+  }
+  showNothing();
+
   return {
     root,
     /** @param {Tile} tile */
     update({ folder, newest: file, wrong_clock }) {
       link.href = wrong_clock ? toWrongTime(folder, wrong_clock) : folderUrl(folder);
       notice.replaceChildren(clockNotice(folder, wrong_clock));
-      const date = file?.time && new Date(file.time);
-      withLiveText(when, () => (date ? timeAgo(date) : file ? UNKNOWN_DATE : 'No picture yet'));
-      if (date) {
-        when.dateTime = date.toISOString();
-        when.title = fullDateTime(date);
-      }
-      if (shown === file?.revision) return;
-      shown = file?.revision;
-      if (file) return show(file, EARLIER_MAX);
-      picture.removeAttribute('href');
-      picture.replaceChildren(el('span', { class: 'thumbnail' }, icon('camera')));
+      // The same file gets another time when its camera's clock turns out to be wrong.
+      showTime(isSameFile(file, shown) ? file : shown);
+      if (isSameFile(file, newest)) return;
+      newest = file;
+      if (file) show(file, EARLIER_MAX);
+      else showNothing();
     },
   };
 }

@@ -1,7 +1,7 @@
 // The line about the cluster, and its alerts with their advice. The node evaluates them; this only shows them.
 
 import { call, emit, events } from './api.js';
-import { bdi, el, find, formatDiskSize, sentence } from './dom.js';
+import { bdi, el, find, formatSize, sentence } from './dom.js';
 import { shortTime } from './times.js';
 
 const PERIOD_MS = 5_000;
@@ -31,7 +31,7 @@ let shownText = '';
 let wake = () => {};
 
 // In other views, a probe could wait behind thumbnails.
-const isClusterViewOpen = () => new URLSearchParams(location.search).has('cluster');
+const isClusterViewOpen = () => document.querySelector('.overview') !== null;
 
 export const pollNow = () => wake();
 export const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
@@ -56,13 +56,16 @@ export async function startPolling() {
   });
   events.addEventListener('refused', ({ detail }) => {
     if (detail.why !== 'silent') lastContact = new Date();
-    if (detail.why === 'silent' || detail.why === 'away') lastFailure = detail;
-    else if (detail.why === 'login' || detail.why === 'ended') [cluster, lastFailure] = [null, null];
-    else return;
+    if (detail.why !== 'silent' && detail.why !== 'away') return;
+    lastFailure = detail;
+    render();
+  });
+  events.addEventListener('ended', () => {
+    cluster = null;
+    lastFailure = null;
     render();
   });
   document.addEventListener('visibilitychange', pollNow);
-  events.addEventListener('login', pollNow);
   for (;;) {
     /** @type {Promise<void>} */
     const next = new Promise((resolve) => {
@@ -94,12 +97,17 @@ async function poll() {
   const state = await call('GET', '/-/state', {}, { timeout: TIMEOUT_MS, priority: 'high' }).catch(() => null);
   isPending = false;
   if (!state) return;
+  if (cluster && JSON.stringify(cluster.viewer) !== JSON.stringify(state.viewer)) return void emit('other-login');
   cluster = state;
   receivedAt = new Date();
   render();
 }
 
 function render() {
+  // Controls with `data-needs` stay hidden until the node has said that the access key may use them.
+  const { may_keep: keep, may_delete: change, may_upload: upload } = cluster?.viewer ?? {};
+  document.body.dataset.may = [keep && 'keep', change && 'change', upload && 'upload'].filter(Boolean).join(' ');
+
   const line = find(HTMLElement, '#cluster');
   const text = summary();
   if (line.textContent !== text) line.textContent = text;
@@ -167,7 +175,7 @@ function summary() {
   const up = boards.filter((board) => board.is_up).length;
   if (lastFailure?.why === 'silent') return 'No connection';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
-  const available = `${formatDiskSize(space.spare_bytes)} available`;
+  const available = `${formatSize(space.spare_bytes)} available`;
   if (boards.length === 1) return `The board is up · ${available}`;
   // Each picture is on all boards.
   const least = space.is_certain ? `${available} on the fullest, ${space.board}` : `${available} on ${space.board}`;

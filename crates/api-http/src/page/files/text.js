@@ -1,7 +1,7 @@
 // A small value as text. Its bytes decide, because a key has no extension and often no type. Nothing in it is
 // interpreted: markup, links and JSON appear as they were stored.
 
-import { nextSuccess, TIMEOUT_MS } from './api.js';
+import { fetchFile, nextSuccess } from './api.js';
 import { el, loadingNote, rawUrl } from './dom.js';
 
 // Every value of a transaction fits. A phone lays out this much without a delay.
@@ -33,15 +33,14 @@ async function replaceWithText(note, key, fallback) {
 // Resolves to the element that shows the value, or to null if it is large or binary.
 /** @param {string} key */
 export async function loadText(key) {
-  const bytes = await readSmallValue(key);
+  const bytes = await fetchFile(rawUrl(key), { cache: 'no-store' }, readSmallValue);
   const text = bytes && decodeText(bytes);
   return text === null ? null : textBlock(text);
 }
 
 // Resolves to null above the limit: the value may have been replaced, or be stored with a `Content-Encoding`.
-/** @param {string} key */
-async function readSmallValue(key) {
-  const response = await fetch(rawUrl(key), { cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) });
+/** @param {Response} response */
+async function readSmallValue(response) {
   if (!response.ok || !response.body) throw new Error(`status ${response.status}`);
   const reader = response.body.getReader();
   const bytes = new Uint8Array(TEXT_MAX_BYTES);

@@ -4,6 +4,8 @@
 import { baseName } from './dom.js';
 
 const LANGUAGE = 'en-GB';
+// No zone changes its clocks twice within a week.
+const WEEK_MINUTES = 7 * 24 * 60;
 /** @type {Record<string, Intl.DateTimeFormat>} */
 const formats = {};
 
@@ -71,8 +73,40 @@ export function shortTime(date) {
     : format(date, { day: 'numeric', month: 'short' });
 }
 
-// By how many minutes the clock on the wall is ahead of UTC.
-export const utcOffsetMinutes = () => -new Date().getTimezoneOffset();
+// By how many minutes the clock on the wall is ahead of UTC, this many minutes after 1970.
+const aheadAt = (/** @type {number} */ minute) => -new Date(minute * 60_000).getTimezoneOffset();
+
+/** @type {{ id: string, query: { ahead: number, changes?: string } } | undefined} */
+let knownZone;
+
+// The parameters that tell the node this time zone, with each change of its clocks from 1970 to a year from now. The
+// node needs them to sort a file of July by the clock of July.
+export function zoneQuery() {
+  const id = `${Intl.DateTimeFormat().resolvedOptions().timeZone} ${dayOf(new Date())}`;
+  if (knownZone?.id === id) return knownZone.query;
+
+  const end = Date.now() / 60_000 + 52 * WEEK_MINUTES;
+  const changes = [];
+  let ahead = aheadAt(0);
+  for (let minute = WEEK_MINUTES; minute < end; minute += WEEK_MINUTES) {
+    if (aheadAt(minute) === ahead) continue;
+    changes.push(`${firstChange(minute - WEEK_MINUTES, minute)}_${Math.round(ahead)}`);
+    ahead = aheadAt(minute);
+  }
+  knownZone = { id, query: { ahead: Math.round(ahead), changes: changes.join('.') || undefined } };
+  return knownZone.query;
+}
+
+// Finds by bisection the minute in which the clocks changed between these two.
+/** @type {(before: number, after: number) => number} */
+function firstChange(before, after) {
+  const middle = Math.floor((before + after) / 2);
+  if (middle === before) return after;
+  return aheadAt(middle) === aheadAt(before) ? firstChange(middle, after) : firstChange(before, middle);
+}
+
+// By how many minutes the clock on the wall is ahead of UTC now.
+export const utcOffsetMinutes = () => aheadAt(Date.now() / 60_000);
 
 // `2026-12-20T00:00:00+01:00`, which gives both local time and UTC.
 /** @param {Date} date */

@@ -1,15 +1,19 @@
-// The view of the trash, and Undo after a deletion.
+// The view of the trash.
 
-import { call, readWithRetry, toApiError } from './api.js';
+import { readWithRetry } from './api.js';
+import { runStep } from './changes.js';
 import { announce, baseName, bdi, el, fileUrl, find, formatSize, parentFolder, withLiveText } from './dom.js';
 import { thumbnail } from './items.js';
 import { PagedList } from './list.js';
+import { failureText } from './outcome.js';
+import { placeReports } from './reports.js';
 import { restoreFolder, selectionBar } from './restore.js';
+import { restoreStep } from './steps.js';
 import { fullDateTime, timeAgo } from './times.js';
 
-const bar = find(HTMLElement, '#undo');
-/** @type {WeakMap<Element, Restorer>} */
-const restorers = new WeakMap();
+// The step that restores the entry of each checkbox.
+/** @type {WeakMap<Element, Step>} */
+const steps = new WeakMap();
 
 // `bucket`: empty for all.
 /** @param {View} view @param {string} bucket */
@@ -20,17 +24,17 @@ export function trashView(view, bucket) {
     hasReached: (id, endId) => BigInt(id) <= BigInt(endId),
     end,
   });
-  bar.hidden = true;
   view.root.classList.add('trash');
   const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', bdi(bucket)]);
-  view.root.replaceChildren(title, selectionBar(list.root, restorers), list.root);
+  view.root.replaceChildren(title, selectionBar(list.root, steps), list.root);
+  placeReports();
   view.setTitle('Trash');
   view.refresh = (isReturn) => list.refresh(isReturn);
   let isOff = false;
 
   /** @param {string} folder @param {string} warning */
   async function offerFolder(folder, warning) {
-    if (!(await restoreFolder(folder, warning))) return;
+    if (!(await restoreFolder(view.root, folder, warning))) return;
     trashView(view, bucket);
     find(HTMLElement, 'h1', view.root).focus();
   }
@@ -76,11 +80,29 @@ function row(entry) {
     : 'time unknown';
   const result = el('p', { tabindex: '-1' });
   const box = el('input', { type: 'checkbox', 'aria-label': `Select ${baseName(entry.key)}` });
-  const { button, restore } = restoreButton('Restore', entry, result, () => {
+  const button = el('button', { type: 'button', onclick: restore }, 'Restore');
+  const step = restoreStep(entry.key, { bucket: entry.bucket, id: entry.id });
+  steps.set(box, step);
+
+  step.onOutcome = (outcome) => {
+    // The list keeps the outcome, although the entry leaves the trash.
+    result.dataset.pinned = '';
+    if (outcome.state !== 'done') return result.replaceChildren(el('span', { class: 'problem' }, failureText(outcome, 'restored')));
+    const key = outcome.result;
+    result.replaceChildren('Restored as ', el('a', { href: fileUrl(key) }, bdi(baseName(key))), key === entry.key ? '.' : ', because its name is taken.');
     if (document.activeElement === button) result.focus();
     box.remove();
-  });
-  restorers.set(box, restore);
+    button.remove();
+  };
+  async function restore() {
+    if (button.hasAttribute('aria-busy')) return;
+    button.setAttribute('aria-busy', 'true');
+    result.dataset.pinned = '';
+    await runStep(step);
+    button.removeAttribute('aria-busy');
+    announce(result.textContent ?? '');
+  }
+
   return el(
     'li',
     { 'data-trashed': entry.key },
@@ -90,54 +112,4 @@ function row(entry) {
     result,
     entry.may_restore && button,
   );
-}
-
-// `id`: of the file's entry in the trash.
-/** @param {string} key @param {string | null | undefined} id @param {Go} go */
-export function offerUndo(key, id, go) {
-  bar.hidden = !id;
-  announce(id ? 'Moved to the trash. Undo is above the heading.' : 'Deleted.');
-  if (!id) return;
-  const result = el('p', {}, bdi(baseName(key)), ' is in the trash.');
-  /** @param {string} restored */
-  const show = (restored) => go(fileUrl(restored), { isBeside: location.search.startsWith('?file') });
-  const close = () => {
-    bar.hidden = true;
-  };
-  bar.replaceChildren(
-    result,
-    restoreButton('Undo', { bucket: key.split('/')[0], id, key }, result, show).button,
-    el('button', { type: 'button', onclick: close }, 'Close'),
-  );
-}
-
-// Writes the outcome into `result`. `done` gets the key that has the file now.
-/** @type {(label: string, entry: Pick<TrashEntry, 'bucket' | 'id' | 'key'>, result: HTMLElement,
- *   done: (key: string) => void) => { button: HTMLElement, restore: Restorer }} */
-function restoreButton(label, { bucket, id, key: own }, result, done) {
-  async function restore() {
-    button.setAttribute('aria-busy', 'true');
-    // The list keeps the outcome, although the entry leaves the trash.
-    result.dataset.pinned = '';
-    try {
-      const { key } = await call('POST', '/-/restore', { bucket, id });
-      const link = el('a', { href: fileUrl(key) }, bdi(baseName(key)));
-      result.replaceChildren('Restored as ', link, key === own ? '.' : ', because its name is taken.');
-      done(key);
-      button.remove();
-      return null;
-    } catch (error) {
-      result.replaceChildren(el('span', { class: 'problem' }, `Not restored: ${toApiError(error).message}.`));
-      return toApiError(error);
-    } finally {
-      button.removeAttribute('aria-busy');
-    }
-  }
-  async function onclick() {
-    if (button.hasAttribute('aria-busy')) return;
-    await restore();
-    announce(result.textContent ?? '');
-  }
-  const button = el('button', { type: 'button', onclick }, label);
-  return { button, restore };
 }

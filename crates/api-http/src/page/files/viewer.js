@@ -4,27 +4,28 @@
 import { readWithRetry, toApiError } from './api.js';
 import { controls, omissionsText } from './controls.js';
 import { albumTitle, baseName, bdi, el, errorParagraph, fileUrl, folderUrl, formatSize, loadingNote, parentFolder, setContent, setText } from './dom.js';
-import { onSwipe, toggleZoom } from './gestures.js';
+import { onSwipe, panByMouse, toggleZoom } from './gestures.js';
 import { hourRow, readHours } from './hours.js';
 import { icon } from './items.js';
 import { largePreview } from './picture.js';
 import { Player } from './player.js';
 import { openingReel, Reels, withFile, withNewFiles } from './reel.js';
-import { clock, dayAndTime, dayOf, dayOfFile, hourOfFile, titleOf, UNKNOWN_DAY, utcOffsetMinutes } from './times.js';
+import { clock, dayAndTime, dayOf, dayOfFile, hourOfFile, titleOf, UNKNOWN_DAY, zoneQuery } from './times.js';
 import { viewerActions } from './viewer-actions.js';
-import { offerUndo } from './trash.js';
 
 // The first page of a day's list has this many files.
 const LIST_PAGE_FILES = 60;
 
-const readFileInfo = (/** @type {string} */ key) => readWithRetry('/-/file', { key, ahead: utcOffsetMinutes() });
+const readFileInfo = (/** @type {string} */ key) => readWithRetry('/-/file', { key, ...zoneQuery() });
 
 /** @param {View} view @param {URLSearchParams} params @param {Routes} routes */
 export async function openViewer(view, params, routes) {
   const key = params.get('file');
   const folder = key === null ? (params.get('folder') ?? '') : parentFolder(key);
   const shown = new Viewer(view, folder, routes);
-  if (key !== null) await shown.open(key, false);
+  const { wantedPlace } = view;
+  if (wantedPlace) await shown.open(wantedPlace.id, Boolean(wantedPlace.isPlaying));
+  else if (key !== null) await shown.open(key, false);
   else await shown.openDay(params.get('day') ?? '', Number(params.get('hour')), params.get('lapse') !== 'paused');
 }
 
@@ -42,7 +43,10 @@ class Viewer {
   #reels = new Reels();
   #player = new Player(this.#stage, {
     changed: () => this.#update(),
-    rested: (placeholder) => this.#showLarge(placeholder),
+    rested: (placeholder) => {
+      this.#showLarge(placeholder);
+      this.#actions.checkKept();
+    },
     ranOut: () => this.#goTo(this.#player.beside(1), true),
   });
   #controls = controls(this.#player, { step: (direction) => this.#step(direction), toggle: () => this.#toggle() });
@@ -50,10 +54,11 @@ class Viewer {
     (hour) => folderUrl(this.#folder, { day: this.#day, lapse: 'paused', hour }),
     (_, first) => this.#goTo(first, this.#player.mode === 'playing'),
   );
-  #actions = viewerActions(
-    (key, trashId) => this.#leaveDeleted(key, trashId),
-    () => this.#refresh(true),
-  );
+  #actions = viewerActions({
+    deleted: (key) => this.#leaveDeleted(key),
+    restored: (key) => this.#routes.go(fileUrl(key), { isBeside: location.search.startsWith('?file') }),
+    failed: () => this.#refresh(true),
+  });
   // The day whose hours are shown.
   #day = '';
   /** @type {Responses['/-/file'] | undefined} */
@@ -84,9 +89,9 @@ class Viewer {
     );
     view.keys = { Escape: () => routes.go(this.#back.href) };
     view.refresh = (isReturn) => this.#refresh(isReturn);
+    // The URL names the file only while the player rests.
+    view.place = () => (this.#fileInfo ? { id: this.#player.file.key, isPlaying: this.#player.mode === 'playing' } : view.wantedPlace);
     view.leave = () => {
-      // Its question would be asked above another picture.
-      for (const dialog of document.querySelectorAll('dialog')) dialog.close('no');
       this.#generation++;
       this.#reels.expire();
       this.#day = '';
@@ -130,7 +135,9 @@ class Viewer {
       // The viewer works without the hours and without a reel, one file at a time.
       if (found.has_day && dayOfFile(file) !== this.#day) this.#showHours(dayOfFile(file)).catch(() => {});
       this.#isReadingReel = true;
-      if (player.mode === 'playing') {
+      // Whether a day that begins with a video has any pictures shows only in its whole reel.
+      const waitsForReel = file.kind === 'video';
+      if (player.mode === 'playing' && !waitsForReel) {
         const opening = await openingReel(found.folder, file).catch(() => null);
         if (this.#fileInfo !== found) return;
         this.#useReel(opening);
@@ -140,6 +147,9 @@ class Viewer {
       if (this.#fileInfo !== found) return;
       this.#isReadingReel = false;
       this.#useReel(reel);
+      if (player.mode !== 'playing' || !waitsForReel || generation !== this.#generation) return;
+      if (player.reel.files.some(({ kind }) => kind === 'picture')) player.play();
+      else player.playVideos();
     } catch (error) {
       if (this.#fileInfo && generation !== this.#generation) return;
       if (!this.#fileInfo) this.#resume = () => this.open(key, false);
@@ -180,6 +190,7 @@ class Viewer {
       },
     };
     onSwipe(this.#stage, (direction) => this.#step(direction));
+    panByMouse(this.#stage);
     // Several pictures would pass before the finger is lifted. In an enlarged picture, it may have come to pan.
     this.#actions.root.addEventListener('pointerdown', () => player.rest());
     this.#stage.addEventListener('pointerdown', () => {
@@ -242,8 +253,9 @@ class Viewer {
   #toggleZoom(point) {
     toggleZoom(this.#stage, point);
     this.#zoom.setAttribute('aria-pressed', String(this.#player.isZoomed));
-    // The node has no sharper copy of a picture that has been replaced.
-    if (this.#player.file.kind === 'picture' && this.#player.mode === 'resting' && !this.#outdated.firstChild) {
+    // The node has no sharper copy than the original, and none of a picture that has been replaced.
+    const isSharpest = this.#caption.querySelector('.original[aria-disabled]') || this.#outdated.firstChild;
+    if (this.#player.file.kind === 'picture' && this.#player.mode === 'resting' && !isSharpest) {
       this.#showLarge(this.#stage.querySelector('img')?.currentSrc);
     }
   }
@@ -334,16 +346,13 @@ class Viewer {
     }
   }
 
-  /** @param {string} key @param {string | null | undefined} trashId */
-  async #leaveDeleted(key, trashId) {
+  /** @param {string} key */
+  async #leaveDeleted(key) {
     const player = this.#player;
-    const { go, forget } = this.#routes;
-    forget(key);
-    offerUndo(key, trashId, go);
     const candidates = player.file.key === key ? [player.beside(-1), player.beside(1)] : [player.file];
     // Retention may have deleted a neighbour since the reel was read.
     const found = await Promise.all(candidates.map((file) => file && readFileInfo(file.key).catch(() => null)));
     const other = found.find(Boolean)?.file;
-    if (this.#view.root.isConnected) go(other ? fileUrl(other.key) : this.#back.href, { isBeside: true });
+    if (this.#view.root.isConnected) this.#routes.go(other ? fileUrl(other.key) : this.#back.href, { isBeside: true });
   }
 }

@@ -22,21 +22,25 @@ const RESPONSES: &[(&str, &str)] = &[
     ("/-/file", "FileResponse"),
     ("/-/trashes", "Vec<ShownTrash>"),
     ("/-/trash", "TrashPage"),
-    ("/-/move-to-trash", "DeleteResponse"),
+    ("/-/move-to-trash", "()"),
     ("/-/restore", "NewKey"),
     ("/-/restore-folder", "FolderStep"),
     ("/-/download-size", "DownloadSize"),
     ("/-/share", "NewLink"),
+    ("/-/album", "ListedAlbum"),
+    ("/-/prepare-move", "MoveTarget"),
     ("/-/move", "NewKey"),
+    ("/-/kept", "KeptCopy"),
     ("/-/keep", "NewKey"),
     ("/-/upload", "UploadResponse"),
     ("/-/prepare-upload", "()"),
     ("/-/delete", "()"),
+    ("/-/logout", "LogoutResponse"),
 ];
 
 /// Checks the error type and all responses against TypeScript `declarations`, and reports the first mismatch.
 fn compare(declarations: &str) -> Result<(), String> {
-    let rust = RustTypes::read(&["src/page", "../store/src/gallery"]);
+    let rust = RustTypes::read(&["src/page", "src/listener", "../store/src/gallery"]);
     let declared = Declarations::new(declarations);
     rust.shape("PageError").fits(&declared.shape("Failure"))?;
     let sent = RESPONSES.iter().map(|(path, name)| (path.to_string(), rust.shape(name)));
