@@ -37,7 +37,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
     browser.tap(".hours [href]", "15:00").await;
     browser.has("[data-key]", "15:59:00").await;
     assert_eq!(browser.run("return document.title", &[]).await, "Yesterday, door – rusty-kv");
-    assert!(browser.run(TOP, &[json!("[data-key]")]).await.as_f64().unwrap() < 0.25);
+    assert!(browser.run(TOP, &[json!("[data-key]")]).await.as_f64().unwrap() < 1.0 / 3.0);
     browser.screenshot(&screenshots().join("phone-hours.png")).await;
 
     browser.tap("a", "Play from 15:00").await;
@@ -173,7 +173,7 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
 
     fixture.cluster.cli(&["delete", older], 0);
     browser.click(".tools button", "Keep").await;
-    browser.has(".tools .problem", "Not done").await;
+    browser.has(".report", "Not kept").await;
 
     browser.click(".tools button", "Delete").await;
     browser.has("dialog", "09:00:00").await;

@@ -16,7 +16,7 @@ pub const OVERRIDE: &str = "
     window.realFetch ??= fetch;
     window.fetch = async (url, options) => {
         const response = await realFetch.call(window, url, options);
-        return url.startsWith(`${path}?`) ? Response.json({ ...(await response.json()), ...fields }) : response;
+        return url.split('?')[0] === path ? Response.json({ ...(await response.json()), ...fields }) : response;
     };
 ";
 const HAS_DAYS: &str = "
