@@ -16,6 +16,7 @@
 //! | `names` | names the pictures that arrive without a name |
 //! | `trash` | chooses the version of a key to restore |
 //! | `cli_values` | formats values and advice for the command line |
+//! | `units` | parses durations and sizes |
 
 pub mod board;
 pub mod cli_values;
@@ -29,6 +30,7 @@ pub mod mtime;
 pub mod name_time;
 pub mod names;
 pub mod trash;
+pub mod units;
 pub mod video;
 
 /// How long the trash of a new bucket keeps its entries.

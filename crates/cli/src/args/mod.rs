@@ -1,7 +1,6 @@
 //! The arguments and value parsers that several commands share. A command's own arguments are in its module
 //! below `commands`.
 
-mod units;
 
 use std::{ffi::OsString, os::unix::ffi::OsStringExt, time::Duration};
 
@@ -9,7 +8,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 
 use crate::terminal::console::Format;
 use client::Condition;
-pub use units::{parse_age, parse_duration, parse_size};
+pub use rules::units::{parse_age, parse_duration, parse_size};
 
 /// The heading for the global options, so that help lists them apart from a command's own few options.
 const GLOBAL: &str = "Global options";
