@@ -28,6 +28,11 @@ pub fn to_s3(error: Error) -> S3Error {
         ),
         Error::BucketName(_) => s3_error!(InvalidBucketName, "{error}"),
         Error::KeptBucket | Error::NeedsBucket => s3_error!(InvalidRequest, "{error}"),
+        Error::CannotExpire => s3_error!(
+            InvalidArgument,
+            "{error}. Nothing was stored. Leave ttl out, and give the bucket a retention rule: `rusty-kv bucket set \
+             NAME --keep TIME`"
+        ),
         // Clients must not retry this, or they would be busy for ever.
         Error::TooMany => s3_error!(InvalidRequest, "{error}; remove some"),
         Error::TooLarge(error) if error.kind() == node::error::Kind::BucketFull => to_s3(Error::BucketFull),

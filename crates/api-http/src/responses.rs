@@ -7,9 +7,13 @@ use std::net::IpAddr;
 
 use hyper::{
     HeaderMap, Response, StatusCode,
-    header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS},
+    header::{
+        CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE,
+        X_CONTENT_TYPE_OPTIONS,
+    },
 };
 use s3s::{Body, S3Error};
+use serde::Serialize;
 
 /// The `Content-Security-Policy` for video and audio, which do not play in a full sandbox.
 ///
@@ -22,6 +26,15 @@ pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
     let mut response = Response::new(Body::from(format!("{line}\n")));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+}
+
+/// Builds a JSON response that is never cached.
+pub fn json_response(value: &impl Serialize) -> Response<Body> {
+    let text = serde_json::to_string(value).expect("our own types are JSON");
+    let mut response = Response::new(Body::from(text));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 

@@ -67,3 +67,9 @@ pub fn silence_limit_s(silent_after_s: u64) -> Option<u64> {
 pub fn eviction_slack_bytes(max_bytes: u64) -> u64 {
     max_bytes / 256
 }
+
+/// Returns a value as text, if it is UTF-8 without control characters other than tabs and line ends.
+pub fn as_text(value: &[u8]) -> Option<&str> {
+    let is_harmless = |c: char| !c.is_control() || matches!(c, '\n' | '\t' | '\r');
+    str::from_utf8(value).ok().filter(|text| text.chars().all(is_harmless))
+}

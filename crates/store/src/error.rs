@@ -31,6 +31,9 @@ pub enum Error {
     /// The parts of a value belong to one key, and only buckets have such values.
     #[error("this value was uploaded in parts, and can be copied only into a bucket")]
     NeedsBucket,
+    /// Only small values have a time to live, and an access key cannot give one to a picture or a video.
+    #[error("pictures, videos and values above 64 KiB cannot have a ttl")]
+    CannotExpire,
     #[error("the bucket is not empty")]
     BucketNotEmpty,
     #[error("the bucket would be larger than its rules allow")]

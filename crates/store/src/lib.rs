@@ -25,6 +25,7 @@ mod buckets;
 mod camera_picture;
 mod camera_refusals;
 mod cameras;
+mod change_signal;
 mod content_hash;
 mod cors;
 mod download;
@@ -61,6 +62,7 @@ pub use access_keys::{KeyActivity, Keyring, RotatedKey};
 pub use albums::{ADDED_NAME_MAX_BYTES, AddedFile};
 pub use camera_refusals::{record_failed_call, record_refusal};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
+pub use change_signal::{ChangeSignal, WatchedKeys};
 pub use content_hash::hash_of_value;
 pub use cors::{InvalidCors, check_cors};
 pub use download::Download;
@@ -76,7 +78,7 @@ pub use principal::{Access, Principal};
 pub use read::Object;
 pub use recently_trashed::RecentlyTrashed;
 pub use replica::{
-    Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime,
+    Condition, Etag, HEADERS_MAX_BYTES, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value, WallTime,
     state::{
         AccessKey, AccessRole, Bucket, BucketRules, Camera, Check, CorsRule, Head, HeadValue, Meta,
         PARTS_MAX, Part, Record, TransactionWrite, Trash, Upload as Multipart, WhenFull,

@@ -3,10 +3,11 @@
 //! This node checks the permissions. A write's condition is evaluated later, by *apply*: the step in which
 //! every member executes the committed log entry on its state.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use node::{
-    Node, clock::now, error::rejected, membership::features::usable_level, objects, retention::Admission,
+    Node, clock::now, error::rejected, media, membership::features::usable_level, objects,
+    retention::Admission,
 };
 use proto::v1::Reason;
 use raft::Index;
@@ -70,6 +71,40 @@ impl Handle {
         let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
         self.stored_or_too_large(outcome, &key, size).await
+    }
+
+    /// Like [`Handle::put`], for a value that is deleted after `ttl`. It needs the right to change the key,
+    /// because the expiry is a deletion.
+    ///
+    /// Pictures and videos are refused: they would vanish from their albums without a trash entry, and a camera
+    /// may send a `ttl` that means something else.
+    pub async fn put_expiring(
+        &self,
+        key: Key,
+        uploaded: &UploadedValue,
+        condition: Condition,
+        metadata: Metadata,
+        ttl: Duration,
+    ) -> Result<()> {
+        // A transaction does not check for the bucket.
+        let checked_key = key.clone();
+        self.view(move |view| view.check(Access::Change, checked_key.as_bytes())).await?;
+
+        let Value::Inline(value) = &uploaded.received.value else { return Err(Error::CannotExpire) };
+        if media::decide(key.as_bytes(), &metadata, &media::reader(value)).is_some() {
+            return Err(Error::CannotExpire);
+        }
+
+        let check = match condition {
+            Condition::Always => None,
+            Condition::Absent => Some(Check::Absent),
+            Condition::Revision(revision) => Some(Check::Revision(revision)),
+        };
+        let conditions = Vec::from_iter(check.map(|check| (key.clone(), check)));
+        let ttl_s = ttl.as_millis().div_ceil(1_000) as u64;
+        let writes = vec![(key, TransactionWrite::Put { value: value.clone(), expires: Some(ttl_s) })];
+        let outcome = self.transact_with(conditions, writes, metadata).await?;
+        outcome.map(drop).map_err(|_| Error::ConditionFalse(None))
     }
 
     /// Converts the outcome of storing `size` bytes, and tells a value that can never fit from a full bucket.
@@ -299,14 +334,23 @@ impl Handle {
         conditions: Vec<(Key, Check)>,
         writes: Vec<(Key, TransactionWrite)>,
     ) -> Result<Result<Index, u32>> {
+        self.transact_with(conditions, writes, Metadata::written(now())).await
+    }
+
+    /// Like [`Handle::transact`], with the metadata that each written value gets.
+    async fn transact_with(
+        &self,
+        conditions: Vec<(Key, Check)>,
+        writes: Vec<(Key, TransactionWrite)>,
+        metadata: Metadata,
+    ) -> Result<Result<Index, u32>> {
         self.principal().check_any(Access::Change)?;
         writes.iter().try_for_each(|(key, _)| self.principal().check(Access::Change, key.as_bytes()))?;
         conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
         self.check_leader()?;
 
         let sizes = bytes_by_bucket(&writes);
-        let transaction =
-            Transaction::new(conditions, writes, Metadata::written(now())).map_err(invalid_transaction)?;
+        let transaction = Transaction::new(conditions, writes, metadata).map_err(invalid_transaction)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
 
         match outcome {

@@ -7,6 +7,7 @@
 //!   once;
 //! - only some connections are kept alive, so idle ones cannot use up the limit. The others end with a
 //!   response that says so, because closing an idle connection would race with its client's next request;
+//! - reads that wait for a change have limits of their own (`waiters`);
 //! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT`], and the head of
 //!   each request within [`HEAD_TIMEOUT`] after the previous answer;
 //! - it must neither send a body too slowly (`body`) nor stop reading (`socket`).
@@ -18,12 +19,13 @@ mod browser;
 mod queue;
 mod server;
 mod socket;
+mod waiters;
 
 use std::{
     convert::Infallible,
     io,
     net::IpAddr,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -48,10 +50,12 @@ use tokio_rustls::LazyConfigAcceptor;
 use self::{
     server::{ClientConnection, HttpServer},
     socket::TimedSocket,
+    waiters::WAITERS_MAX,
 };
+use crate::plain::Wait;
 
 /// The limit on open connections. An idle connection over https takes up to 64 KiB of memory.
-pub const CONNECTIONS_MAX: usize = 640;
+pub const CONNECTIONS_MAX: usize = 640 + WAITERS_MAX;
 /// The most large values that are sent at a time. A viewer holds its download for as long as its video plays.
 const DOWNLOADS_MAX: usize = 64;
 /// The limit on connections from one address. Loopback addresses are exempt.
@@ -122,16 +126,21 @@ async fn serve_connection(
     let node = server.store.node().clone();
     let client = ClientConnection { from, is_encrypted };
 
-    // Once a connection has its keep-alive permits, it holds them until it closes.
-    let permits = OnceLock::new();
+    // Once a connection has its keep-alive permits, it holds them until it closes, or waits for a change.
+    let permits = &Mutex::new(None);
     let try_keep_alive = || {
-        permits.get().is_some()
-            || keep_alive.at(from).zip(keep_alive.client()).is_some_and(|taken| permits.set(taken).is_ok())
+        let mut permits = permits.lock().unwrap();
+        *permits = permits.take().or_else(|| keep_alive.at(from).zip(keep_alive.client()));
+        permits.is_some()
     };
 
     let server = &server;
     let try_keep_alive = &try_keep_alive;
     let service = service_fn(move |request| async move {
+        if Wait::is_requested(&request) {
+            permits.lock().unwrap().take();
+        }
+
         // Boxed, because `hyper` allocates this future for every connection, idle or not.
         let mut response = Box::pin(server.respond(client, request)).await;
         if !response.headers().contains_key(CONNECTION) && !try_keep_alive() {

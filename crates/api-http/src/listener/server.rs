@@ -25,7 +25,10 @@ use node::web_access::authority::{HttpsCertificate, authority};
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::{AccessKey, Keyring, Store};
 
-use super::queue::{BodyWithPermit, RequestQueue};
+use super::{
+    queue::{BodyWithPermit, RequestPermit, RequestQueue},
+    waiters::Waiters,
+};
 use crate::{
     body::RequestBody,
     camera_refusals::Uploader,
@@ -54,6 +57,7 @@ pub struct HttpServer {
     pub page: WebPage,
     pub(super) s3: S3Service,
     queue: RequestQueue,
+    waiters: Waiters,
 }
 
 /// How a request is authenticated.
@@ -112,6 +116,7 @@ impl HttpServer {
             page: WebPage::new(monitor),
             s3,
             queue: RequestQueue::new(),
+            waiters: Waiters::new(),
         }
     }
 
@@ -139,16 +144,16 @@ impl HttpServer {
         let cors = matches!(auth_method, AuthMethod::Signed | AuthMethod::Form)
             .then(|| cors::CorsRequest::of(&request));
 
-        let permit = self.queue.enter(client.from).await;
+        let mut permit = self.queue.enter(client.from).await;
         let result = if permit.is_none() {
-            Err(s3_error!(SlowDown, "too many requests are waiting; try again"))
+            Err(queue_full())
         } else {
             match auth_method {
                 AuthMethod::Signed => self.serve_signed(client, request).await,
                 AuthMethod::Form => self.serve_form(client, &uploader, request).await,
                 AuthMethod::Preflight => self.serve_preflight(client, request).await,
                 AuthMethod::Unsigned(password) => {
-                    self.serve_unsigned(client, &uploader, password, request).await
+                    self.serve_unsigned(client, &uploader, password, &mut permit, request).await
                 }
             }
         };
@@ -216,11 +221,13 @@ impl HttpServer {
 
     /// Routes a request without an S3 signature: to the page's files, a shared link, the root certificate, a
     /// call of the page, or a stored file. `password` is the id and the secret of an access key.
+    /// A read gives up its `permit` while it waits for a change.
     async fn serve_unsigned(
         &self,
         client: ClientConnection,
         uploader: &Uploader,
         password: Option<(String, String)>,
+        permit: &mut Option<RequestPermit>,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let path = request.uri().path();
@@ -263,7 +270,14 @@ impl HttpServer {
         // The sender is identified first, so that a camera that is refused for using http is recorded too.
         uploader.identify(&key);
         check_encryption(client, &key)?;
-        plain::respond(&self.s3, keyring.handle(key), request).await
+
+        let Some(wait) = plain::Wait::of(&request)? else {
+            return plain::respond(&self.s3, keyring.handle(key), request).await;
+        };
+        *permit = None;
+        let (store, _turn) = self.waiters.wait(&self.store, client.from, &key, &wait).await?;
+        *permit = Some(self.queue.enter(client.from).await.ok_or_else(queue_full)?);
+        plain::respond(&self.s3, store, request).await
     }
 
     /// Serves the root certificate for https. It needs no login, because a device must have it before it can
@@ -358,6 +372,10 @@ fn check_encryption(client: ClientConnection, key: &AccessKey) -> Result<(), S3E
         "this access key is not for http, where everybody can read its secret: use https, or make a key \
          with --allow-http for a device that cannot"
     ))
+}
+
+fn queue_full() -> S3Error {
+    s3_error!(SlowDown, "too many requests are waiting; try again")
 }
 
 fn cross_origin_error() -> S3Error {

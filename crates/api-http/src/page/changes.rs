@@ -66,6 +66,12 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
             return Err(changed());
         }
 
+        // The copy would expire with its source.
+        if source.record.expires.is_some() {
+            let line = "this file expires, so it cannot be kept; download it instead";
+            return Err(PageError::new(ErrorCode::Wrong, line));
+        }
+
         let hash = hash_of_value(&source.record.value);
         let Some((name, is_already_kept)) = find_free_name(store, names.clone(), hash).await? else {
             return Err(PageError::new(ErrorCode::Full, "too many files of this name are kept already"));

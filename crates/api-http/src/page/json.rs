@@ -2,17 +2,16 @@
 
 use hyper::{
     HeaderMap, Response,
-    header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue},
+    header::{HeaderName, HeaderValue},
 };
 use s3s::Body;
 use serde::Serialize;
 
+use crate::responses::json_response;
+
 /// Builds a JSON response that is never cached, and that only the page's own origin may load.
 pub fn json(response: &impl Serialize) -> Response<Body> {
-    let text = serde_json::to_string(response).expect("our own answers have a form");
-    let mut response = Response::new(Body::from(text));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    let mut response = json_response(response);
     for_own_page(response.headers_mut());
     response
 }

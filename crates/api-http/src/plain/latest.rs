@@ -10,13 +10,16 @@ use crate::{errors::to_s3, parse::percent::decoded};
 
 const NAME: &str = "latest";
 
+/// Returns the folder of a path that ends with `/latest`.
+pub fn folder_of(path: &str) -> Option<&str> {
+    path.strip_suffix(NAME).filter(|folder| folder.ends_with('/'))
+}
+
 /// Resolves a URL that ends with `/latest` to the key of the folder's newest picture. Returns `None` for any
 /// other URL, or if a key of that very name exists. Fails if the folder has no picture.
 pub async fn find(store: &Handle, uri: &Uri) -> Result<Option<String>, S3Error> {
     let Some(path) = decoded(uri.path().trim_start_matches('/')) else { return Ok(None) };
-    let Some(folder) = path.strip_suffix(NAME).filter(|folder| folder.ends_with('/')) else {
-        return Ok(None);
-    };
+    let Some(folder) = folder_of(&path) else { return Ok(None) };
 
     let Ok(key) = Key::new(path.as_str()) else { return Ok(None) };
     if visible(store.view(move |view| view.head(&key)).await).map_err(to_s3)?.is_some() {

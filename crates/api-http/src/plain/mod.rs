@@ -1,17 +1,22 @@
 //! Requests with a user name and a password, from cameras, browsers and scripts.
 //!
 //! These plain requests read, store and delete single keys through the S3 handlers, without signatures. They
-//! differ from signed requests in four ways:
+//! differ from signed requests in these ways:
 //!
 //! - `post`: a POST stores pictures under names that the node chooses;
 //! - `latest`: one URL always shows the newest picture of a folder;
+//! - `ttl`, `wait` and `values`: URL `parameters` let a value expire, wait for a change, and list values;
 //! - `paths`: buckets cannot be created or deleted;
 //! - `curl_data_check`: pictures that curl has damaged are refused.
 
 mod curl_data_check;
 mod latest;
+mod parameters;
 mod paths;
 mod post;
+mod ttl;
+mod values;
+mod wait;
 
 use hyper::{
     Method, Request, Response, Uri,
@@ -20,6 +25,7 @@ use hyper::{
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::Handle;
 
+pub use self::wait::Wait;
 use crate::{body::RequestBody, parse::percent::encoded, responses::text_response, s3};
 
 /// Handles a request whose access key is authenticated.
@@ -28,8 +34,15 @@ pub async fn respond(
     store: Handle,
     mut request: Request<RequestBody>,
 ) -> Result<Response<Body>, S3Error> {
+    if matches!(*request.method(), Method::PUT | Method::POST) {
+        ttl::apply(&mut request).await?;
+    }
+
     let latest = match *request.method() {
         Method::POST => return post::store(&store, request).await,
+        Method::GET | Method::HEAD if values::is_requested(request.uri()) => {
+            return values::list(&store, request.uri()).await;
+        }
         Method::GET | Method::HEAD => {
             paths::explain_folder(&store, request.uri()).await?;
             latest::find(&store, request.uri()).await?

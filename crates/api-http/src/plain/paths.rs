@@ -51,7 +51,7 @@ pub async fn explain_folder(store: &Handle, uri: &Uri) -> Result<(), S3Error> {
 }
 
 /// Returns the URL's decoded path without its leading slash, or `None` if it is malformed.
-fn path(uri: &Uri) -> Option<String> {
+pub fn path(uri: &Uri) -> Option<String> {
     decoded(uri.path().strip_prefix('/')?)
 }
 

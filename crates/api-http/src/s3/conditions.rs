@@ -175,7 +175,7 @@ pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagConditi
     Ok(headers.contains_key(name).then_some(listed))
 }
 
-fn matches_any(listed: &[ETagCondition], etag: &ETag) -> bool {
+pub fn matches_any(listed: &[ETagCondition], etag: &ETag) -> bool {
     listed.iter().any(|item| item.as_etag().is_none_or(|named| is_same_etag(named, etag)))
 }
 

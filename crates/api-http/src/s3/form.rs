@@ -108,7 +108,14 @@ impl SignedForm {
         let name = field(&fields, "key")?;
         let headers = headers_of(&fields)?;
         check_headers(&headers)?;
-        let object = NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: min_size };
+        let object = NewObject {
+            bucket: &bucket,
+            name,
+            headers: &headers,
+            is_signed: true,
+            size: min_size,
+            ttl: None,
+        };
 
         reader.limit(u64::MAX);
         let file = FormFile { reader, allowed_sizes, received_bytes: 0 };

@@ -31,6 +31,9 @@ use super::{
 };
 use crate::errors::to_s3;
 
+/// The header with the seconds until a value expires.
+const TTL_HEADER: &str = "x-ttl";
+
 /// Builds the output of a GET or a HEAD from a `Selection`. This is a macro because `s3s` has two unrelated
 /// types with the same fields.
 macro_rules! output {
@@ -235,7 +238,10 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     let mode = options.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
     let with_checksum =
         span.total_size.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
-    let headers = served(record.metadata.as_ref(), name, with_checksum);
+    let mut headers = served(record.metadata.as_ref(), name, with_checksum);
+    if let Some(ttl_s) = store.time_to_live_s(record) {
+        headers.insert(TTL_HEADER, ttl_s.into());
+    }
     let expiration = expiration(&object.rules, record);
     Ok(Selection { etag, date: date(written), expiration, span, parts, headers, object })
 }

@@ -63,8 +63,10 @@ use store::{Handle, Store, now};
 
 use self::{access::Authenticator, errors::add_message};
 pub use self::{
+    conditions::{etag, etags, matches_any},
     endpoint::Endpoint,
     form::{SignedForm, is_form},
+    objects::TimeToLive,
 };
 use crate::{body::RequestBody, parse::signature::is_version_2};
 

@@ -1,5 +1,7 @@
 //! The S3 calls that store and delete objects. Presigned POST shares `write` with `PutObject`.
 
+use std::time::Duration;
+
 use hyper::{
     HeaderMap,
     header::{CONTENT_TYPE, LOCATION},
@@ -37,13 +39,18 @@ pub const TRIES_MAX: usize = 5;
 const DELETED_MAX: usize = 1_000;
 const CONCURRENT_DELETES_MAX: usize = 16;
 
+/// A request extension: the time after which the object of a plain PUT is deleted.
+#[derive(Clone, Copy)]
+pub struct TimeToLive(pub Duration);
+
 pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<PutObjectOutput> {
     let input = request.input;
     let headers = &request.headers;
     let expected = ExpectedChecksums::of(headers, request.trailing_headers)?;
     let is_signed = request.credentials.is_some();
+    let ttl = request.extensions.get().map(|TimeToLive(ttl)| *ttl);
     let object =
-        NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: expected.length };
+        NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: expected.length, ttl };
 
     let (md5, response_headers) =
         write(store, object, expected, Payload::of(&request.extensions, input.body)).await?;
@@ -61,6 +68,8 @@ pub struct NewObject<'a> {
     pub is_signed: bool,
     /// A lower bound of the size in bytes, if one is known. It is exact for a PUT.
     pub size: Option<u64>,
+    /// The time after which the object is deleted.
+    pub ttl: Option<Duration>,
 }
 
 /// Receives and stores an object. Returns its MD5 in hex, and headers for the response: the verified
@@ -71,7 +80,7 @@ pub async fn write(
     expected: ExpectedChecksums,
     body: impl BodySource,
 ) -> S3Result<(String, Vec<(String, String)>)> {
-    let NewObject { bucket, name, headers, is_signed, size } = object;
+    let NewObject { bucket, name, headers, is_signed, size, ttl } = object;
     let key = object_key(bucket, name)?;
     let precondition = Precondition::of(headers, store, &key)?;
     let mut metadata = Metadata { headers: kept(headers, is_signed)?, ..Metadata::written(now()) };
@@ -104,7 +113,11 @@ pub async fn write(
     metadata.written = now();
 
     let mut response_headers = checksum_headers;
-    match store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await {
+    let stored = match ttl {
+        None => store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await.map(drop),
+        Some(ttl) => store.put_expiring(key.clone(), &uploaded, condition, metadata.clone(), ttl).await,
+    };
+    match stored {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
             let added = store.add(&path, &mut uploaded, metadata).await.map_err(to_s3)?;
             response_headers.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
@@ -114,7 +127,7 @@ pub async fn write(
             precondition.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
-        result => _ = result.map_err(to_s3)?,
+        result => result.map_err(to_s3)?,
     }
 
     Ok((hex::encode(uploaded.md5()), response_headers))

@@ -1,7 +1,6 @@
 //! The arguments and value parsers that several commands share. A command's own arguments are in its module
 //! below `commands`.
 
-
 use std::{ffi::OsString, os::unix::ffi::OsStringExt, time::Duration};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};

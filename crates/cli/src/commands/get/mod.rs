@@ -185,11 +185,9 @@ fn binary_value_error(key: &[u8], size: u64) -> Error {
     )
 }
 
-/// Returns whether a terminal can show the value: UTF-8 without control characters, except for tabs and line
-/// ends.
+/// Returns whether a terminal can show the value.
 fn is_text(value: &[u8]) -> bool {
-    let harmless = |c: char| !c.is_control() || matches!(c, '\n' | '\t' | '\r');
-    str::from_utf8(value).is_ok_and(|text| text.chars().all(harmless))
+    rules::as_text(value).is_some()
 }
 
 #[cfg(test)]
