@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [unit, lint, sim, robustness, cluster, keys, http, pictures, alerts, power, lan]
+        stage: [unit, lint, sim, robustness, cluster, keys, python, http, pictures, alerts, power, lan]
     uses: ./.github/workflows/xtask.yml
     with:
       xtask: test ${{ matrix.stage }} --no-skips --deadline 5h

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [unit, lint, sim, cluster, keys, http, pictures, alerts, power, lan, package, board, container, ansible, install, arm64, emulated]
+        stage: [unit, lint, sim, cluster, keys, python, http, pictures, alerts, power, lan, package, board, container, ansible, install, arm64, emulated]
     uses: ./.github/workflows/xtask.yml
     with:
       # The stage `ansible` tests the upgrade from the previous release, and fails without its programs.

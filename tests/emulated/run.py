@@ -44,7 +44,7 @@ class Site:
     """The boards, and the owner's computer."""
 
     def __init__(self, models, images, packages, client):
-        self.packages = sorted(path for path in packages.glob("*_arm64.deb") if "dbgsym" not in path.name)
+        self.packages = sorted(path for path in packages.glob("rusty-kv*_arm64.deb") if "dbgsym" not in path.name)
         assert len(self.packages) == 2, f"{packages} has {self.packages}"
         self.dir = images / f"cards-{len(models)}"
         self.boards = [Board(number, model, images, self.dir) for number, model in enumerate(models, 1)]

@@ -58,6 +58,7 @@ mod transact;
 mod transfer;
 pub mod view;
 pub mod watch;
+mod web_port;
 
 pub use address_cache::AddressCache;
 pub use admin::{
@@ -96,7 +97,7 @@ pub use view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing,
 #[doc(hidden)]
 pub use {
     admin::alerts::local_alerts, backup::SavedValue, cluster_id::matches_cluster, fault::Effect,
-    transfer::stdio as standard,
+    transfer::stdio as standard, web_port::web_port_error,
 };
 
 /// Values up to this size travel in one message and live in the database; larger ones are streamed.

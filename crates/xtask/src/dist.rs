@@ -1,7 +1,7 @@
 //! `cargo xtask dist`: makes the Debian packages of one architecture in `dist` in the target directory.
 //!
-//! cargo-deb packs programs that are already built. The manifests of `crates/server` and `crates/cli` list the contents
-//! of each package.
+//! cargo-deb packs programs that are already built. The manifests of `crates/server`, `crates/cli` and `crates/python`
+//! list the contents of each package.
 
 use std::env::consts;
 use std::fs;
@@ -14,11 +14,15 @@ use crate::jobs;
 use crate::manuals;
 use crate::notices;
 use crate::packages::{self, Package};
+use crate::python;
 use crate::release_build::{self, Compilers, DOCKER_BUILD, FIRST_BUILD_MINUTES, PROGRAMS, ReleaseBuild};
 use crate::shell;
 use crate::workspace::{self, Profile};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The crates that become packages.
+const CRATES: [&str; 3] = [PROGRAMS[0], PROGRAMS[1], python::CRATE];
+const PYTHON_PACKAGE: &str = "python3-rusty-kv";
 
 pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     if consts::OS != "linux" || !matches!(consts::ARCH, "x86_64" | "aarch64") {
@@ -100,6 +104,7 @@ pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
 
     if links_other_libraries(build) {
         let mut correct = Command::new(workspace::root().join("packaging/correct-depends"));
+        correct.arg(dist.join(file_name(PYTHON_PACKAGE, build.arch)));
         shell::run(correct.args(installed_packages(build.arch).map(|name| dist.join(name))))?;
     }
     Ok(())
@@ -110,6 +115,7 @@ pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
 pub fn for_tests(profile: Profile) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     profile.build(&PROGRAMS)?;
+    shell::run(&mut python::build(profile))?;
 
     let (target_dir, programs) = collect_programs(profile)?;
     manuals::write(Arch::host(), &programs)?;
@@ -127,9 +133,13 @@ fn links_other_libraries(build: &ReleaseBuild) -> bool {
     build.compilers == Compilers::Native && !release_build::is_debian_12()
 }
 
-/// The file names of the two packages that a board needs. The other packages contain debug symbols.
+/// The file names of the two packages that a board needs.
 fn installed_packages(arch: Arch) -> [String; 2] {
-    ["rusty-kv", "rusty-kv-cli"].map(|name| format!("{name}_{VERSION}_{}.deb", arch.name()))
+    ["rusty-kv", "rusty-kv-cli"].map(|name| file_name(name, arch))
+}
+
+fn file_name(package: &str, arch: Arch) -> String {
+    format!("{package}_{VERSION}_{}.deb", arch.name())
 }
 
 /// Runs cargo-deb with these options on the programs in `target_dir`. The packages replace those of the same
@@ -141,7 +151,7 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
     }
 
     let cargo_deb = CARGO_DEB.install()?;
-    for package in PROGRAMS {
+    for package in CRATES {
         let mut pack = Command::new(&cargo_deb);
         pack.current_dir(workspace::root()).env("CARGO_TARGET_DIR", target_dir);
         // Without --quiet, cargo-deb advises turning debug information on.
@@ -180,14 +190,14 @@ pub fn test_dir(profile: Profile) -> PathBuf {
 fn collect_programs(profile: Profile) -> Result<(PathBuf, PathBuf), String> {
     let target_dir = profile.dir().join("packaging");
     let programs = target_dir.join("release");
-    let binaries = PROGRAMS.map(|program| profile.dir().join(program));
+    let binaries = PROGRAMS.into_iter().chain([python::LIBRARY]).map(|file| profile.dir().join(file));
     shell::run(Command::new("install").args(["-D", "--target-directory"]).arg(&programs).args(binaries))?;
     Ok((target_dir, programs))
 }
 
 /// Writes the licence notices to the paths that the manifests name.
 fn write_notices(arch: Arch, programs: &Path) -> Result<(), String> {
-    for package in PROGRAMS {
+    for package in CRATES {
         let file = programs.join(format!("manual/notices-of-{package}"));
         fs::write(&file, notices::of(package, arch)?)
             .map_err(|error| format!("{}: {error}", file.display()))?;
@@ -212,5 +222,6 @@ pub fn packages_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
 /// directory must not be replaced.
 fn is_our_package(package: &Path, arch: Arch) -> bool {
     let name = package.file_name().unwrap_or_default().to_string_lossy();
-    name.starts_with("rusty-kv") && name.ends_with(&format!("_{}.deb", arch.name()))
+    (name.starts_with("rusty-kv") || name.starts_with(PYTHON_PACKAGE))
+        && name.ends_with(&format!("_{}.deb", arch.name()))
 }

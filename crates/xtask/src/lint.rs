@@ -5,15 +5,15 @@ use std::process::Command;
 use crate::conda;
 use crate::npm;
 use crate::packages;
-use crate::python;
+use crate::python::{self, MYPY};
 use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
 /// The Python linter. It is pinned, because each version enables more rules.
 const RUFF: &str = "ruff==0.16.9";
-const MYPY: &str = "mypy==1.18.2";
 /// The directories whose Python code has type annotations for mypy.
-const TYPED_PYTHON: [&str; 3] = ["ansible/collections", "ansible/filter_plugins", "docs/examples"];
+const TYPED_PYTHON: [&str; 4] =
+    ["ansible/collections", "ansible/filter_plugins", "crates/python/rusty_kv", "docs/examples"];
 const ACTIONLINT_VERSION: &str = "1.7.12";
 /// The linters of the web page. ESLint 9 is the last that runs on Debian 12's Node.js 18.
 const FROM_NPM: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "typescript@5.9.3"];
@@ -31,7 +31,9 @@ pub fn steps(_: Profile) -> Vec<Step> {
     // Clippy generates no code, so the profile does not matter. It shares the checked dependencies with an
     // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
     let mut clippy = Profile::Dev.cargo("clippy");
-    clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
+    clippy
+        .args(["--all-targets", "--features", python::FEATURE, "--", "-D", "warnings"])
+        .env("CARGO_INCREMENTAL", "0");
 
     let mut doc = Profile::Dev.cargo("doc");
     doc.args(["--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings");

@@ -26,6 +26,7 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
         "tree",
         "--package",
         package,
+        "--all-features",
         "--target",
         arch.triple(),
         "--edges",
@@ -38,8 +39,9 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
     let linked_crates: BTreeSet<String> =
         cargo(&tree)?.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
 
-    let metadata = serde_json::from_str::<Value>(&cargo(&["metadata", "--format-version", "1"])?)
-        .map_err(|error| format!("cargo metadata: {error}"))?;
+    let metadata =
+        serde_json::from_str::<Value>(&cargo(&["metadata", "--all-features", "--format-version", "1"])?)
+            .map_err(|error| format!("cargo metadata: {error}"))?;
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for dependency in metadata["packages"].as_array().into_iter().flatten() {
         let field = |name: &str| dependency[name].as_str();

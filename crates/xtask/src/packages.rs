@@ -202,6 +202,9 @@ pub const LINT: &[Package] = &[
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV, E2FSPROGS, IPROUTE2];
 
+/// Needed by tests of the Python module.
+pub const PYTHON: &[Package] = &[PYTHON_VENV];
+
 /// Needed by the comparison with the latest release.
 pub const RELEASED: &[Package] =
     &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }, CURL];
@@ -271,6 +274,7 @@ pub const INSTALL: &[Package] = &[
     ENGINE,
     MMDEBSTRAP,
     CURL,
+    PYTHON_VENV,
     Package { name: "gpg", why: "converts a release's public key", present: || has_tool("gpg") },
     Package { name: "gpgv", why: "verifies a release's signature", present: || has_tool("gpgv") },
 ];

@@ -1,4 +1,4 @@
-//! Builds the programs that are shipped, with their manuals.
+//! Builds the programs that are shipped, with their manuals, and the Python module.
 //!
 //! Whichever compilers a machine uses, cargo gets the same arguments. So RocksDB and the workspace
 //! are compiled once, with the plain release profile.
@@ -14,6 +14,7 @@ use crate::docker::DockerEngine;
 use crate::jobs;
 use crate::manuals;
 use crate::packages::{self, Package};
+use crate::python;
 use crate::shell;
 use crate::workspace;
 
@@ -164,6 +165,7 @@ impl ReleaseBuild {
     fn compile(&self, mut cargo: Command) -> Result<(), String> {
         cargo.args(["build", "--release", "--locked", "--timings", "--target", self.arch.triple()]);
         cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
+        cargo.args(["--package", python::CRATE, "--features", python::FEATURE]);
         cargo.arg("--jobs").arg(jobs::for_compiling());
         shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
     }

@@ -21,6 +21,7 @@ use crate::nextest;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
+use crate::python;
 use crate::released;
 use crate::selection::Selection;
 use crate::step::{RELEASE_VARIABLE, Step, StepKind};
@@ -109,6 +110,14 @@ pub const ALL: &[Stage] = &[
         steps: keys,
     },
     Stage {
+        name: "python",
+        about: "the installed module `rusty_kv` against real nodes, with threads, a fork and a killed leader; its \
+                stubs, with stubtest",
+        packages: packages::PYTHON,
+        test_prefixes: &["python::"],
+        steps: python_module,
+    },
+    Stage {
         name: "http",
         about: "curl, rclone, restic, aws, boto3 and s3cmd while the leader dies; the AWS SDK for \
                 JavaScript; forged requests, endless bodies, many writers of one key; six TLS libraries; the \
@@ -187,7 +196,7 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "install",
         about: "the archive and `cargo install --git` of the last commit, each with the README's example on \
-                a minimal Debian 12; with --from, also the signature and the archive's checksum; compiles \
+                a minimal Debian 12; `pip install` of that commit; with --from, also the signature and the archive's checksum; compiles \
                 both programs again; needs root and a container engine",
         packages: packages::INSTALL,
         test_prefixes: &["system::install::"],
@@ -281,7 +290,11 @@ fn light_tests(profile: Profile) -> Vec<Step> {
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ONE", SHORT_ROUND_CUTS);
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ALL", SHORT_ROUND_CUTS);
     let [control, copy] = control_build(profile);
-    vec![control, copy, build(profile), tests]
+    [control, copy, build(profile)]
+        .into_iter()
+        .chain(python::install_module(profile))
+        .chain([tests])
+        .collect()
 }
 
 fn robustness(profile: Profile) -> Vec<Step> {
@@ -330,6 +343,12 @@ fn keys(profile: Profile) -> Vec<Step> {
     http_clients::fetch_rclone();
     http_clients::fetch_remotes();
     vec![build(profile), tests_of("keys", profile)]
+}
+
+/// The stage `python`.
+fn python_module(profile: Profile) -> Vec<Step> {
+    let module = python::install_module(profile);
+    [build(profile)].into_iter().chain(module).chain([tests_of("python", profile)]).collect()
 }
 
 /// The stage `pictures`.
@@ -464,6 +483,7 @@ fn without_packages(profile: Profile) -> Vec<Step> {
         pack(profile),
         install::archive(profile),
         install::with_cargo(profile),
+        python::install_with_pip(),
         tests_of("install", profile),
     ]
 }

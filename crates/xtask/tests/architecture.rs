@@ -28,6 +28,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("transfer", "client proto rules"),
     ("backup", "atomic-file client proto rules transfer trust"),
     ("rusty-kv", "atomic-file rules proto discovery trust dial client transfer backup"),
+    ("rusty-kv-python", "client trust"),
     ("config", "discovery"),
     ("thumbnails", "rules"),
     ("node", "atomic-file raft storage replica rules proto discovery trust dial config thumbnails"),
@@ -71,9 +72,10 @@ const MIRROR_LAYERS: &[(&str, &str)] = &[
 const RESTRICTED: &[(&str, &str)] = &[
     (
         "tokio",
-        "discovery dial client transfer backup rusty-kv node store alerts api-grpc api-http api-ftp rusty-kvd e2e bench",
+        "discovery dial client transfer backup rusty-kv rusty-kv-python node store alerts api-grpc api-http api-ftp rusty-kvd e2e bench",
     ),
     ("tonic", "proto discovery dial client rusty-kv node api-grpc e2e bench"),
+    ("pyo3", "rusty-kv-python"),
     ("rocksdb", "storage-rocks"),
     ("librocksdb", "storage-rocks"),
 ];

@@ -75,13 +75,19 @@ fn references_are_found_in_every_form() {
     }
 }
 
-/// Cargo compiles the example, so the page's copy of it compiles too.
+/// The examples are compiled or run, so their copies on the pages work too.
 #[test]
-fn library_page_shows_the_login_example() {
-    let example = fs::read_to_string(docs().join("../crates/client/examples/login.rs")).unwrap();
-    let (_header, code) = example.split_once("\n\n").unwrap();
-    let page = fs::read_to_string(docs().join("client-library.md")).unwrap();
-    assert!(page.contains(code), "docs/client-library.md differs from examples/login.rs");
+fn pages_show_their_examples() {
+    for (page, example) in
+        [("client-library.md", "../crates/client/examples/login.rs"), ("python.md", "examples/worker.py")]
+    {
+        let source = fs::read_to_string(docs().join(example)).unwrap();
+        let (_header, code) = source.split_once("\n\n").unwrap();
+        assert!(
+            fs::read_to_string(docs().join(page)).unwrap().contains(code),
+            "{page} differs from {example}"
+        );
+    }
 }
 
 /// Otherwise a build in Docker fails at its very end, when it packs the manual.

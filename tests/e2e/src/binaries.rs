@@ -45,13 +45,14 @@ pub fn is_optimized() -> bool {
     env!("BUILD_PROFILE") == "release"
 }
 
-/// The Debian packages for this machine's architecture.
+/// The Debian packages of the programs, for this machine's architecture.
 pub fn packages() -> Vec<PathBuf> {
     let suffix = if cfg!(target_arch = "aarch64") { "_arm64.deb" } else { "_amd64.deb" };
     let entries = std::fs::read_dir(dist_dir()).expect("the stage has made the packages");
     entries
         .map(|entry| entry.expect("it can be read").path())
         .filter(|path| path.to_string_lossy().ends_with(suffix))
+        .filter(|path| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"rusty-kv")))
         .collect()
 }
 

@@ -14,6 +14,7 @@ mod mirror;
 mod page;
 mod pictures;
 mod power;
+mod python;
 mod repair;
 mod retention;
 mod robustness;
