@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import re
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from itertools import cycle
@@ -60,11 +61,17 @@ def connect(address: str) -> grpc.Channel:
 
 
 class Cluster:
-    """Calls methods such as "Kv/Get". Their fields are those of the files in proto/rustykv/v1."""
+    """Calls methods such as "Kv/Get". Their fields are those of the files in proto/rustykv/v1.
+
+    Threads can share it. So it does not close a channel, which would cancel the calls of the others, but leaves
+    that to the garbage collector.
+    """
 
     def __init__(self, addresses: list[str]) -> None:
         self.addresses = cycle(addresses)
         self.channel = connect(next(self.addresses))
+        self.lock = threading.Lock()
+        self.used = threading.local()
         self.services: dict[str, Any] = {}
 
     def call(self, method: str, until: float, **fields: Any) -> Any:
@@ -75,8 +82,9 @@ class Cluster:
         failure = "no time is left"
         while (left_s := until - time.monotonic()) > 0:
             try:
-                request, response = self.messages(method)
-                send = self.channel.unary_unary(f"/rustykv.v1.{method}", request.SerializeToString, response.FromString)
+                channel = self.used.channel = self.channel
+                request, response = self.messages(method, channel)
+                send = channel.unary_unary(f"/rustykv.v1.{method}", request.SerializeToString, response.FromString)
                 return send(request(**fields), timeout=fields.get("wait_s", 0) + min(ATTEMPT_S, left_s))
             except grpc.RpcError as error:
                 failure = self.explain(error)
@@ -85,8 +93,9 @@ class Cluster:
 
     def stream(self, method: str, **fields: Any) -> Iterator[Any]:
         """Yields the responses of one call."""
-        request, response = self.messages(method)
-        send = self.channel.unary_stream(f"/rustykv.v1.{method}", request.SerializeToString, response.FromString)
+        channel = self.used.channel = self.channel
+        request, response = self.messages(method, channel)
+        send = channel.unary_stream(f"/rustykv.v1.{method}", request.SerializeToString, response.FromString)
         yield from send(request(**fields))
 
     def reconnect(self, error: grpc.RpcError) -> None:
@@ -94,20 +103,22 @@ class Cluster:
         if error.code() in PERMANENT:
             raise error
         redirect = REDIRECT.search(error.details() or "")
-        self.channel.close()
         time.sleep(PAUSE_S)
-        self.channel = connect(redirect[1] if redirect else next(self.addresses))
+        with self.lock:
+            # Another thread may have left the failed node already.
+            if self.channel is self.used.channel:
+                self.channel = connect(redirect[1] if redirect else next(self.addresses))
 
     def explain(self, error: grpc.RpcError) -> str:
         """Adds the usual cause if no node has ever answered."""
         hint = "" if self.services else "; a closed cluster needs a valid login in RUSTY_KV_TLS"
         return f"{error.details()}{hint}"
 
-    def messages(self, method: str) -> tuple[Any, Any]:
+    def messages(self, method: str, channel: grpc.Channel) -> tuple[Any, Any]:
         """Returns the classes of the request and the response."""
         service, name = method.split("/")
         if service not in self.services:
-            pool = DescriptorPool(ProtoReflectionDescriptorDatabase(self.channel))
+            pool = DescriptorPool(ProtoReflectionDescriptorDatabase(channel))
             self.services[service] = pool.FindServiceByName(f"rustykv.v1.{service}")
         found = self.services[service].methods_by_name[name]
         return GetMessageClass(found.input_type), GetMessageClass(found.output_type)
