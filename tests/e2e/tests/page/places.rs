@@ -57,7 +57,7 @@ async fn a_reload_keeps_the_place_in_a_list_and_in_a_time_lapse() {
     /// Tiles get their height from their pictures, so a place is exact to half a tile.
     const IS_AT: &str = "
         const top = document.querySelector(arguments[0])?.getBoundingClientRect().top;
-        return Math.abs(top - arguments[1]) < 50;
+        return Math.abs(top - arguments[1] * innerHeight) < 50;
     ";
 
     let fixture = CameraFixture::with("pictures-reload", 600..900).await;
