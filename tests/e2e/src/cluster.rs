@@ -122,6 +122,14 @@ impl Cluster {
         self
     }
 
+    /// Makes all nodes also serve metrics, from their next start.
+    pub fn serving_metrics(mut self) -> Cluster {
+        for node in &mut self.nodes {
+            node.env.push((crate::node::METRICS_VARIABLE.into(), format!("127.0.0.1:{}", free_port())));
+        }
+        self
+    }
+
     /// Makes all nodes also serve FTP, from their next start.
     pub fn serving_ftp(mut self) -> Cluster {
         for (first, node) in (PASSIVE_FIRST_PORT..).step_by(PASSIVE_PORTS_PER_NODE).zip(&mut self.nodes) {

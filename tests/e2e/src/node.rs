@@ -26,6 +26,7 @@ const PEAK_MEMORY_MAX_BYTES: u64 = 150 << 20;
 /// The free space below which a node refuses new data. It is small, so that the tests do not depend on the
 /// free space on this machine's disk.
 const LOW_MARK_MIB: &str = "64";
+pub(crate) const METRICS_VARIABLE: &str = "RUSTY_KV_NETWORK_METRICS";
 
 /// A node that a test can configure, start and stop repeatedly. Its process is killed on drop.
 #[derive(Debug)]
@@ -121,6 +122,12 @@ impl Node {
 
         let port = self.http.unwrap_or_else(|| panic!("{} does not serve HTTP", self.name));
         format!("127.0.0.1:{port}")
+    }
+
+    /// The `host:port` at which the node serves metrics. Panics if it does not.
+    pub fn metrics_address(&self) -> String {
+        let address = self.env.iter().find(|(name, _)| name == METRICS_VARIABLE);
+        address.unwrap_or_else(|| panic!("{} does not serve metrics", self.name)).1.clone()
     }
 
     /// Starts the node with its own data directory and configuration file.

@@ -27,5 +27,6 @@ mod restic;
 mod reverse_proxy;
 mod roles;
 mod slow_transfers;
+mod small_values;
 mod smoke;
 mod tls_clients;

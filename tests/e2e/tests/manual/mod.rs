@@ -1,9 +1,10 @@
-//! Runs the commands of the pages on mirrors, backups, recovery and the trash, taken from those pages. Each test ends
-//! by reading the pictures back, and fails if its page has a command that it has neither run nor named as skipped.
+//! Runs the commands of the pages on mirrors, backups, recovery, the trash and curl, taken from those pages. Each test
+//! reads back what it has stored, and fails if its page has a command that it has neither run nor named as skipped.
 //!
 //! There is no systemd here: the tests start what a unit would start. The stages `board` and `package` run the units.
 
 mod backup;
+mod curl;
 mod firewall;
 mod mirror;
 mod page;

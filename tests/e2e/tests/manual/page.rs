@@ -85,12 +85,16 @@ fn is_command(code: &str) -> bool {
 fn commands_in(script: &str) -> Vec<String> {
     let mut commands: Vec<String> = Vec::new();
     for line in script.lines().filter_map(command_in) {
-        match commands.last_mut().filter(|last| last.starts_with("for ") && !last.ends_with("done")) {
+        match commands.last_mut().filter(|last| is_loop(last) && !last.ends_with("done")) {
             Some(open_loop) => *open_loop += &format!("\n{line}"),
             None => commands.push(line.into()),
         }
     }
     commands
+}
+
+fn is_loop(command: &str) -> bool {
+    command.starts_with("for ") || command.starts_with("while ")
 }
 
 fn command_in(line: &str) -> Option<&str> {
