@@ -8,7 +8,7 @@ use proto::v1::{Bucket, WhenFull};
 use rules::media;
 
 use crate::{
-    folders::{bucket_of, buckets_for_hint},
+    folders::{bucket_of, buckets_for_hint, cameras_for_hint},
     terminal::{console::Console, program::program, text::span},
 };
 
@@ -36,12 +36,21 @@ pub async fn show(client: &Client, key: &[u8], console: &Console) {
     let Some(buckets) = buckets_for_hint(client).await else { return };
 
     let text = match bucket_of(&buckets, key) {
-        Some(bucket) => deletion_warning(bucket),
+        Some(bucket) => match deletion_warning(bucket) {
+            Some(_) if is_in_camera_folder(client, key).await => None,
+            warning => warning,
+        },
         None => Some(no_bucket_hint(&String::from_utf8_lossy(key))),
     };
     if let Some(text) = text {
         console.message(&text);
     }
+}
+
+/// Returns whether a key is in the folder of a camera that was added. Its pictures are meant to be deleted.
+async fn is_in_camera_folder(client: &Client, key: &[u8]) -> bool {
+    let cameras = cameras_for_hint(client, key).await;
+    cameras.iter().any(|camera| key.starts_with(camera.prefix.as_bytes()))
 }
 
 /// Returns a warning that says when the bucket deletes its files, or `None` if it never does.

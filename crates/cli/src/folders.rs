@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::{Client, Error, Item};
-use proto::v1::{Bucket, BucketTrash};
+use proto::v1::{Bucket, BucketTrash, Camera};
 use tokio::time::timeout;
 pub use transfer::bucket_rules::buckets;
 
@@ -28,6 +28,17 @@ pub async fn buckets_for_hint(client: &Client) -> Option<Vec<Bucket>> {
 /// Fetches the buckets' trashes for use in a message; empty if that fails or takes too long.
 pub async fn trashes_for_hint(client: &Client) -> Vec<BucketTrash> {
     timeout(HINT_TIMEOUT, client.list_trashes()).await.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// Fetches the cameras for use in a message about `key`; empty if that is outside their bucket, or if the call
+/// fails or takes too long.
+pub async fn cameras_for_hint(client: &Client, key: &[u8]) -> Vec<Camera> {
+    if !key.starts_with(b"cams/") {
+        return Vec::new();
+    }
+    let listed =
+        timeout(HINT_TIMEOUT, client.list_cameras()).await.ok().and_then(Result::ok).unwrap_or_default();
+    listed.cameras.into_iter().filter_map(|status| status.camera).collect()
 }
 
 pub fn bucket_of<'a>(buckets: &'a [Bucket], key: &[u8]) -> Option<&'a Bucket> {

@@ -25,6 +25,7 @@
 //! | `df` | one `Disk` per member |
 //! | `version` | one `{"version"}` |
 //! | `watch` | one `KeyChange` per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
+//! | `locks` | one `{"name", "holder", "since", "lease_s", "fence", "waiters"}` per held lock; `since` is null if it is unknown |
 //! | `backup` | one `Backup`; with `--verify` one `VerifiedBackup`; with `--list` one `ListedBackup` per line, or with a key one `BackupVersion` |
 //! | `restore` | one `RestoreReport`, at its end; with `--dry-run` before it one [`Write`] per key that would be written |
 //! | `bucket set --dry-run` | one `{"name", "dry_run", "objects", "bytes", "uncertain"}`: what would be deleted, and how many of these have an uncertain age |

@@ -79,7 +79,7 @@ pub use commands::parsing::{command, completion_script};
 use commands::{Verb, changes_data, doctor::Doctor, ends_itself, is_completed_by_signal, lock, parsing, run};
 use interrupt::interrupted;
 use local_node::socket;
-use refusal::explain_refusal;
+use refusal::{explain_port, explain_refusal};
 use settings::Settings;
 use terminal::{console::Console, program::set_cluster_options};
 
@@ -137,7 +137,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         tokio::select! {
             result = run(args.verb, &settings, &console) => match result {
                 Ok(exit) => exit,
-                Err(error) if uses_token => console.fail(&error),
+                Err(error) if uses_token => console.fail(&explain_port(error, &settings).await),
                 Err(error) => console.fail(&suggest_stale_read(explain_refusal(error, &settings).await, is_read)),
             },
             signal = interrupted(), if !ends_itself => match signal {

@@ -1,4 +1,4 @@
-//! Explains refusals whose cause is on this board.
+//! Explains refusals whose cause is on this board, or is a wrong port.
 //!
 //! Root gets access through the board's own node. That fails if the node is stopped, hangs or has joined no
 //! cluster, and it is not tried if root has a stored login. The nodes that refuse root cannot know any of this.
@@ -7,13 +7,16 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use client::{Error, Login, Logins, Reason, admission};
+use client::{Error, Kind, Login, Logins, Reason, admission, web_port_error};
 use rustix::fs::{Access, access};
 
 use crate::{local_node::socket, settings::Settings};
 
 /// How long a message waits for this board's node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Replaces `NODE_TIMEOUT` if nothing has answered, so that a command hardly exceeds its timeout.
+const SILENT_TIMEOUT: Duration = Duration::from_millis(200);
 
 const JOIN: &str = "run `sudo rusty-kv token new` on a member, and here the line that it prints: \
                     sudo rusty-kv cluster join TOKEN";
@@ -31,8 +34,19 @@ pub fn record_local_login(socket: &Path, login: &Result<Login, Error>) {
     IS_OWN_NODE_SILENT.store(is_unanswered && access(socket, Access::WRITE_OK).is_ok(), Ordering::Relaxed);
 }
 
-/// Rewords a refusal if its real cause is on this board. Returns any other error unchanged.
+/// Replaces an error that no node has explained, if the given addresses lead to web servers.
+pub async fn explain_port(error: Error, settings: &Settings) -> Error {
+    let time = match (error.kind, error.reason) {
+        (Kind::Rejected, Reason::Permission) => NODE_TIMEOUT,
+        (Kind::NotExecuted, Reason::Unspecified) => SILENT_TIMEOUT,
+        _ => return error,
+    };
+    web_port_error(settings.peers.as_deref().unwrap_or_default(), time).await.unwrap_or(error)
+}
+
+/// Rewords a refusal if its real cause is the port, or is on this board. Returns any other error unchanged.
 pub async fn explain_refusal(error: Error, settings: &Settings) -> Error {
+    let error = explain_port(error, settings).await;
     if !matches!(error.reason, Reason::Permission | Reason::NotAdmitted) {
         return error;
     }

@@ -134,6 +134,22 @@ impl Client {
         };
         Ok(LockQueue { client: self.clone(), request })
     }
+
+    /// Lists the held locks that this user may see, with their waiters, by name.
+    pub async fn list_locks(&self) -> Result<Vec<v1::Lock>, Error> {
+        let mut locks: Vec<v1::Lock> = Vec::new();
+        loop {
+            let after = locks.last().map(|lock| lock.name.clone()).unwrap_or_default();
+            let request = v1::ListLocksRequest { after, with_waiters: true };
+            let page = self.send_admin(Effect::None, request, async |node, request| {
+                node.locks().list_locks(request).await
+            });
+            match page.await?.locks {
+                page if page.is_empty() => return Ok(locks),
+                page => locks.extend(page),
+            }
+        }
+    }
 }
 
 impl LockQueue {

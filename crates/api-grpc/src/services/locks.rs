@@ -11,6 +11,7 @@ use node::{
     error::malformed,
     locks::{self, AcquireResult},
     net::stream::Reply,
+    requests::leads,
     security::caller::Caller,
 };
 use proto::v1::{self as wire, locks_server};
@@ -78,12 +79,19 @@ impl locks_server::Locks for Services {
     async fn list_locks(&self, request: Request<wire::ListLocksRequest>) -> Reply<wire::ListLocksResponse> {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
-        let after = request.into_inner().after;
+        let wire::ListLocksRequest { after, with_waiters } = request.into_inner();
+        if with_waiters {
+            leads(&self.node)?;
+        }
 
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));
-        let locks = locks.take(PAGE_ITEMS).map(lock_to_wire).collect();
+        let to_wire = |lock: Lock| {
+            let waiters = if with_waiters { self.locks.waiters(&lock.name) } else { Vec::new() };
+            wire::Lock { waiters, ..lock_to_wire(lock) }
+        };
+        let locks = locks.take(PAGE_ITEMS).map(to_wire).collect();
         Ok(Response::new(wire::ListLocksResponse { locks }))
     }
 }
@@ -116,6 +124,7 @@ fn lock_to_wire(lock: Lock) -> wire::Lock {
         who: lock.who,
         lease_s: lock.silence_s,
         since: Some(node::convert::time_to_wire(lock.since)),
+        waiters: Vec::new(),
     }
 }
 

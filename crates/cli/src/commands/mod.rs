@@ -25,6 +25,7 @@ mod key;
 mod leader;
 mod list;
 pub mod lock;
+mod locks;
 mod login;
 mod member;
 mod mirror;
@@ -89,6 +90,8 @@ pub enum Verb {
     /// Keep a command running on one machine at a time, with failover
     #[command(override_usage = "rusty-kv elect [OPTIONS] <NAME> -- <COMMAND>...", after_help = lock::ELECT_HELP)]
     Elect(lock::Lock),
+    /// List the locks that are held, and who waits for them
+    Locks,
     /// Save a consistent snapshot of the cluster, or check a backup
     Backup(backup::Backup),
     /// Restore keys, files and buckets from a backup
@@ -224,6 +227,7 @@ pub fn changes_data(verb: &Verb) -> bool {
         | Verb::Download(_)
         | Verb::Watch(_)
         | Verb::Backup(_)
+        | Verb::Locks
         | Verb::Scrub
         | Verb::Page(_)
         | Verb::Status(_)
@@ -257,6 +261,7 @@ pub async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<E
         Verb::Txn(args) => txn::txn(args, settings, console).await,
         Verb::Lock(args) => lock::lock(args, settings, console).await,
         Verb::Elect(args) => lock::elect(args, settings, console).await,
+        Verb::Locks => locks::locks(settings, console).await,
         Verb::Backup(args) => backup::backup(args, settings, console).await,
         Verb::Restore(args) => restore::restore(args, settings, console).await,
         Verb::Mirror(args) => mirror::run(args, settings, console).await,

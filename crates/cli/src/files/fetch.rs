@@ -78,6 +78,7 @@ struct FetchContext {
 /// Downloads the keys below `prefix` into the folder at `path`.
 pub struct FolderFetcher<'a> {
     pub source: &'a ReadSource,
+    /// The folder of the keys, which their paths leave out.
     pub prefix: &'a [u8],
     pub path: &'a Path,
     /// Whether to leave local files with other contents alone, instead of replacing them.

@@ -36,7 +36,11 @@ pub async fn read(given: &str, console: &Console) -> Result<Token, Error> {
     });
 
     let Some(line) = reader.await.expect("reading a line does not panic").map_err(read_error)? else {
-        return Err(Error::new(Kind::Usage, "no token came on stdin", "`rusty-kv token new` prints one"));
+        return Err(Error::new(
+            Kind::Usage,
+            "no token came on stdin",
+            "`rusty-kv token new` prints one for a board, and with --client one for a login",
+        ));
     };
     parse(&line)
 }

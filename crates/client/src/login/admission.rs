@@ -193,7 +193,9 @@ impl<'a> Applicant<'a> {
                     (unreachable(peer, "it was removed from its cluster itself"), None)
                 }
                 reason if is_final(reason) => {
-                    (Error::new(Kind::Rejected, fault.message, "").because(reason), None)
+                    // The node's advice is the same for boards, whose tokens do not work here.
+                    let message = fault.message.replace("token new`", "token new --client`");
+                    (Error::new(Kind::Rejected, message, "").because(reason), None)
                 }
                 reason => (Error::new(Kind::NotExecuted, fault.message, "try again").because(reason), None),
             }

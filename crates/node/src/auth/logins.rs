@@ -102,7 +102,7 @@ pub async fn issue(
     match change(node, LoginChange::Issue(login)).await? {
         ObjectOutcome::Changed => Ok(certificate),
         ObjectOutcome::SourceChanged => {
-            Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
+            Err(not_admitted("this token was revoked; `rusty-kv token new --client` makes another"))
         }
         _ => Err(revoked()),
     }

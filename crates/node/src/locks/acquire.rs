@@ -96,7 +96,7 @@ fn is_next(locks: &Locks, wanted: &Lock, waiting: Option<&QueuedTicket<'_>>) -> 
 }
 
 fn queue_up<'a>(locks: &'a Locks, wanted: &Lock) -> Result<QueuedTicket<'a>, Error> {
-    let ticket = locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
+    let ticket = locks.queue.lock().unwrap().join(&wanted.name, wanted.holder, &wanted.who);
     let message = "too many clients are waiting for locks; try again";
     let ticket = ticket.ok_or_else(|| not_executed(Reason::Overloaded, message))?;
     Ok(QueuedTicket { locks, ticket, is_served: false })

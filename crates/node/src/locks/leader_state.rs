@@ -10,3 +10,10 @@ pub struct Locks {
     pub(super) leases: Mutex<Leases>,
     pub(super) queue: Mutex<WaitQueues>,
 }
+
+impl Locks {
+    /// Describes those who wait for a lock at this node, the next holder first.
+    pub fn waiters(&self, name: &str) -> Vec<String> {
+        self.queue.lock().unwrap().waiters(name)
+    }
+}

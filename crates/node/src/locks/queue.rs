@@ -29,6 +29,8 @@ pub struct WaitQueues {
 #[derive(Debug)]
 struct Waiter {
     holder: HolderId,
+    /// A description of the waiter, for people.
+    who: String,
     caller: Presence,
 }
 
@@ -50,7 +52,7 @@ pub struct Ticket {
 
 impl WaitQueues {
     /// Adds a caller to the queue, or restores its position. `None` if there are too many waiters.
-    pub fn join(&mut self, name: &str, holder: HolderId) -> Option<Ticket> {
+    pub fn join(&mut self, name: &str, holder: HolderId, who: &str) -> Option<Ticket> {
         self.last_call += 1;
         let call = self.last_call;
         let wakeup = Arc::new(Notify::new());
@@ -61,9 +63,20 @@ impl WaitQueues {
         match waiters.and_then(|waiters| waiters.iter_mut().find(|waiter| waiter.holder == holder)) {
             Some(waiter) => waiter.caller = caller,
             None if waiter_count >= WAITERS_MAX => return None,
-            None => self.waiters.entry(name.into()).or_default().push_back(Waiter { holder, caller }),
+            None => self.waiters.entry(name.into()).or_default().push_back(Waiter {
+                holder,
+                who: who.into(),
+                caller,
+            }),
         }
         Some(Ticket { name: name.into(), call, wakeup })
+    }
+
+    /// Describes the present waiters for a lock, the next holder first.
+    pub fn waiters(&self, name: &str) -> Vec<String> {
+        let waiters = self.waiters.get(name).into_iter().flatten();
+        let present = waiters.filter(|waiter| matches!(waiter.caller, Presence::Here { .. }));
+        present.map(|waiter| waiter.who.clone()).collect()
     }
 
     /// Whether no present waiter has waited longer.
@@ -161,14 +174,14 @@ mod tests {
         let mut queue = WaitQueues::default();
         let now = Instant::now();
         let [first, second, other] =
-            [("a", 1), ("a", 2), ("b", 3)].map(|(name, holder)| queue.join(name, [holder; 16]).unwrap());
+            [("a", 1), ("a", 2), ("b", 3)].map(|(name, holder)| queue.join(name, [holder; 16], "").unwrap());
         queue.wake("a");
         assert!(is_woken(&first).await && !is_woken(&second).await && !is_woken(&other).await);
         assert!(queue.is_first(&first) && !queue.is_first(&second) && queue.is_first(&other));
 
         queue.leave(&first, false, now);
         assert!(is_woken(&second).await, "the first one may have left the free lock behind");
-        let again = queue.join("a", [1; 16]).unwrap();
+        let again = queue.join("a", [1; 16], "").unwrap();
         assert!(queue.is_first(&again), "it was back soon");
         queue.leave(&first, false, now);
         assert!(queue.is_first(&again), "the end of its old call changes nothing");
@@ -184,7 +197,7 @@ mod tests {
         let mut queue = WaitQueues::default();
         let now = Instant::now();
         assert!(queue.may_go_first("a", [1; 16]));
-        let [first, second] = [2, 3].map(|holder| queue.join("a", [holder; 16]).unwrap());
+        let [first, second] = [2, 3].map(|holder| queue.join("a", [holder; 16], "").unwrap());
         assert!(!queue.may_go_first("a", [1; 16]) && queue.may_go_first("b", [1; 16]));
         queue.leave(&first, false, now);
         assert!(queue.may_go_first("a", [2; 16]), "it has waited for longer than all others");
@@ -198,13 +211,14 @@ mod tests {
         let mut queue = WaitQueues::default();
         let now = Instant::now();
         let holder = |number: usize| [(number >> 8) as u8, number as u8].repeat(8).try_into().unwrap();
-        let tickets: Vec<Ticket> = (0..WAITERS_MAX).map(|n| queue.join("a", holder(n)).unwrap()).collect();
-        assert!(queue.join("b", holder(WAITERS_MAX)).is_none());
-        assert!(queue.join("a", holder(7)).is_some(), "it is queued");
+        let tickets: Vec<Ticket> =
+            (0..WAITERS_MAX).map(|n| queue.join("a", holder(n), "").unwrap()).collect();
+        assert!(queue.join("b", holder(WAITERS_MAX), "").is_none());
+        assert!(queue.join("a", holder(7), "").is_some(), "it is queued");
         queue.leave(&tickets[0], false, now);
         queue.remove_absent(now);
-        assert!(queue.join("b", holder(WAITERS_MAX)).is_none(), "the position is still kept");
+        assert!(queue.join("b", holder(WAITERS_MAX), "").is_none(), "the position is still kept");
         queue.remove_absent(now + POSITION_KEPT);
-        assert!(queue.join("b", holder(WAITERS_MAX)).is_some());
+        assert!(queue.join("b", holder(WAITERS_MAX), "").is_some());
     }
 }

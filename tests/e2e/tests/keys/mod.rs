@@ -7,6 +7,7 @@ use client::{Client, Transaction};
 use e2e::web::Program;
 use e2e::{Cluster, eventually};
 
+mod command_line;
 mod expiry;
 mod locks;
 mod prefix;

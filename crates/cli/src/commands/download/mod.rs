@@ -38,7 +38,8 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv download [OPTIONS] <KEY> [FILE]\n       \
-                      rusty-kv download [OPTIONS] <PREFIX/> <DIR>")]
+                      rusty-kv download [OPTIONS] <PREFIX/> <DIR>\n       \
+                      rusty-kv download [OPTIONS] --prefix <PREFIX> <DIR>")]
 pub struct Download {
     /// The key to read; with a trailing slash, all keys below it
     #[arg(value_parser = bytes())]
@@ -49,6 +50,9 @@ pub struct Download {
     /// again.
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// Download all keys that begin with KEY, such as those of one day. Their paths begin after its last slash
+    #[arg(long)]
+    pub prefix: bool,
     /// Keep existing files instead of replacing them; exits with 1 if that leaves a value out
     #[arg(short = 'n', long, visible_alias = "if-absent")]
     pub no_clobber: bool,
@@ -60,14 +64,15 @@ pub struct Download {
 impl Download {
     /// Returns whether the key is a prefix, below which all values are downloaded into a folder.
     pub fn is_for_many(&self) -> bool {
-        self.key.0.ends_with(b"/") && self.file.as_deref() != Some(Path::new("-"))
+        self.prefix || self.key.0.ends_with(b"/") && self.file.as_deref() != Some(Path::new("-"))
     }
 }
 
 pub async fn download(args: Download, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if args.is_for_many() {
-        let Some(folder) = &args.file else {
-            let key = quote(&escape(&args.key.0));
+        let Some(folder) = args.file.as_ref().filter(|folder| *folder != Path::new("-")) else {
+            let option = if args.prefix { "--prefix " } else { "" };
+            let key = format!("{option}{}", quote(&escape(&args.key.0)));
             let next = format!("to write to this one: {}", download_command(&key, ".", args.no_clobber));
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
@@ -203,8 +208,8 @@ async fn download_prefix(
     };
 
     // A key may end in a slash and be a value like any other.
-    if first_page.len() == 1 && first_page[0].key == prefix && first_page[0].meta.size > 0 && !folder.is_dir()
-    {
+    let is_one_value = first_page.len() == 1 && first_page[0].key == prefix && first_page[0].meta.size > 0;
+    if is_one_value && prefix.ends_with(b"/") && !folder.is_dir() {
         return download_key(source, prefix, Some(folder.into()), keeps_existing, console).await;
     }
     if folder.exists() && !folder.is_dir() {
@@ -230,7 +235,9 @@ async fn download_prefix(
 
     let mut tasks = FetchTasks::new();
     let mut report = TransferReport::default();
-    let fetcher = FolderFetcher { source, prefix, path: folder, keeps_existing, console, bar: &bar };
+    let key_folder = &prefix[..prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
+    let fetcher =
+        FolderFetcher { source, prefix: key_folder, path: folder, keeps_existing, console, bar: &bar };
     let outcome = unless_interrupted(fetcher.fetch(first_page, listing, &mut tasks, &mut report)).await?;
     // Cancelling the remaining tasks removes their half-written files.
     let _best_effort = timeout(CLEANUP_TIMEOUT, tasks.shutdown()).await;

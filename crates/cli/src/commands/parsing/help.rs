@@ -16,7 +16,9 @@ struct Group {
 const GROUPS: &[Group] = &[
     Group {
         heading: "Key commands",
-        commands: &["set", "get", "list", "delete", "copy", "move", "stat", "watch", "txn", "lock", "elect"],
+        commands: &[
+            "set", "get", "list", "delete", "copy", "move", "stat", "watch", "txn", "lock", "elect", "locks",
+        ],
     },
     Group { heading: "File commands", commands: &["upload", "download", "sync", "du", "trash", "bucket"] },
     Group { heading: "Camera commands", commands: &["camera", "page", "capture"] },

@@ -26,7 +26,7 @@ const TEXT_MAX_BYTES: u64 = 8 << 20;
 #[command(override_usage = "rusty-kv txn [OPTIONS] <FILE>")]
 pub struct Txn {
     /// The file with the transaction, or - for stdin. First come lines such as `if KEY absent`, `if KEY revision
-    /// N` and `if KEY value VALUE`, then `set KEY VALUE` and `delete KEY`
+    /// N` and `if KEY value VALUE`, then `set KEY VALUE [--ttl TIME]` and `delete KEY`
     pub file: PathBuf,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::lexer::{Line, lines};
-use crate::{exit::rejected, terminal::escape::escape};
+use crate::{args::parse_age, exit::rejected, terminal::escape::escape};
 use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction};
 
 /// Maximum number of lines in a transaction, not counting comments and empty lines.
@@ -12,7 +12,7 @@ const LINES_MAX: usize = 128;
 const BYTES_MAX: usize = 1 << 20;
 
 const GRAMMAR: &str = "a line must be `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY \
-                       VALUE` or `delete KEY`; quote words with blanks";
+                       VALUE`, `set KEY VALUE --ttl TIME` or `delete KEY`; quote words with blanks";
 
 /// Maximum number of characters of an invalid word that an error shows.
 const SHOWN_MAX: usize = 64;
@@ -55,7 +55,7 @@ impl ParsedTransaction {
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             let key = words.get(1).copied().unwrap_or_default();
             let value = match words[..] {
-                [b"if", _, b"value", value] | [b"set", _, value] => value,
+                [b"if", _, b"value", value] | [b"set", _, value, ..] => value,
                 _ => b"",
             };
 
@@ -72,6 +72,12 @@ impl ParsedTransaction {
                 }
                 [b"if", _, b"value", value] => transaction.require(key, Check::Value(value.to_vec().into())),
                 [b"set", _, value] => transaction.set(key, value.to_vec()),
+                [b"set", _, value, b"--ttl", ttl] => {
+                    let ttl = parse_age(&String::from_utf8_lossy(ttl));
+                    let ttl =
+                        ttl.map_err(|why| line_error(&format!("the time to live is not valid: {why}")))?;
+                    transaction.set_for(key, value.to_vec(), ttl)
+                }
                 [b"delete", _] => transaction.delete(key),
                 [b"if" | b"set" | b"delete", ..] => {
                     return Err(line_error("it has too few or too many words"));
@@ -165,6 +171,12 @@ mod tests {
         for (text, kind, message) in [
             ("\nset a", Kind::Usage, "line 2: it has too few or too many words"),
             ("set a b c", Kind::Usage, "line 1: it has too few or too many words"),
+            ("set a b --ttl", Kind::Usage, "line 1: it has too few or too many words"),
+            (
+                "set a b --ttl 30",
+                Kind::Usage,
+                "line 1: the time to live is not valid: add a unit, for example 30d, 12h or 10m",
+            ),
             ("if a gone", Kind::Usage, "line 1: it has too few or too many words"),
             ("put a b", Kind::Usage, "line 1: \"put\" is not a valid step"),
             ("if a revision x", Kind::Usage, "line 1: the revision is not a number"),

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use tokio::{
     signal::unix::{self, SignalKind},
     sync::mpsc,
@@ -28,20 +29,26 @@ use client::{
 
 /// Maximum number of changes whose command has not run yet. Beyond it, the watch waits.
 const COMMANDS_WAITING_MAX: usize = 65_536;
+/// Replaces `COMMANDS_WAITING_MAX` if the changes keep their values, which then take at most 64 MiB.
+const VALUES_WAITING_MAX: usize = 1_024;
+const VALUE_VARIABLE: &str = "RUSTY_KV_VALUE";
 /// How long a command has between SIGTERM and SIGKILL. It is less than the 10 s that Docker gives the watch.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// Takes the changes for which a [`CommandRunner`] is to run its command.
-pub struct CommandQueue(mpsc::Sender<KeyChanged>);
+pub struct CommandQueue {
+    changes: mpsc::Sender<KeyChanged>,
+    has_values: bool,
+}
 
 impl CommandQueue {
     /// Adds a change, and waits while the queue is full.
     pub async fn push(&self, mut change: KeyChanged) {
-        // The command does not get the value, which would only take memory.
+        // A value shares its memory with its whole batch, unless it is copied.
         if let What::Put { value, .. } = &mut change.what {
-            *value = None;
+            *value = value.as_deref().filter(|_| self.has_values).map(Bytes::copy_from_slice);
         }
-        let _runner_stopped = self.0.send(change).await;
+        let _runner_stopped = self.changes.send(change).await;
     }
 }
 
@@ -55,10 +62,19 @@ pub struct CommandRunner<'a> {
 }
 
 impl<'a> CommandRunner<'a> {
-    pub fn new(line: &'a OsStr, console: &'a Console) -> Result<(CommandRunner<'a>, CommandQueue), Error> {
-        let (queue, queued) = mpsc::channel(COMMANDS_WAITING_MAX);
+    /// With `has_values`, the command gets the values too.
+    pub fn new(
+        line: &'a OsStr,
+        has_values: bool,
+        console: &'a Console,
+    ) -> Result<(CommandRunner<'a>, CommandQueue), Error> {
+        let (changes, queued) =
+            mpsc::channel(if has_values { VALUES_WAITING_MAX } else { COMMANDS_WAITING_MAX });
         let child_exits = unix::signal(SignalKind::child()).map_err(cannot_wait)?;
-        Ok((CommandRunner { line, console, queued, child_exits, running: None }, CommandQueue(queue)))
+        Ok((
+            CommandRunner { line, console, queued, child_exits, running: None },
+            CommandQueue { changes, has_values },
+        ))
     }
 
     /// Runs the commands until the queue is dropped and empty. If this is cancelled, `stop` must follow.
@@ -108,14 +124,21 @@ impl<'a> CommandRunner<'a> {
     }
 }
 
-/// Builds the shell command for one change. The key is passed only in the environment, so that the shell does
-/// not interpret any part of it as code. With `is_json`, stdout is reserved for JSON, so the command's output
+/// Builds the shell command for one change. The key and the value are passed only in the environment, so that
+/// the shell does not interpret any part of them as code. With `is_json`, stdout is reserved for JSON, so the command's output
 /// goes to stderr.
 fn shell_command(line: &OsStr, change: &KeyChanged, is_json: bool) -> Command {
     let mut command = Command::new("sh");
     command.arg("-c").arg(line).stdin(Stdio::null());
     command.env("RUSTY_KV_TYPE", kind(change)).env("RUSTY_KV_REVISION", change.revision.to_string());
     command.env("RUSTY_KV_KEY", OsStr::from_bytes(&change.key));
+    match &change.what {
+        // No environment can hold a zero byte.
+        What::Put { value: Some(value), .. } if !value.contains(&0) => {
+            command.env(VALUE_VARIABLE, OsStr::from_bytes(value))
+        }
+        _ => command.env_remove(VALUE_VARIABLE),
+    };
     if is_json {
         command.stdout(io::stderr());
     }

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::{json_output::bytes, terminal::text::timestamp};
-use client::watch::{KeyChanged, What};
+use client::watch::{Cause, KeyChanged, What};
 
 /// A change of a key. Changes with the same revision happened atomically.
 #[derive(Serialize)]
@@ -14,6 +14,9 @@ pub struct KeyChange {
     #[serde(flatten)]
     pub key: Map<String, Value>,
     pub revision: u64,
+    /// `request`, `expired` or `retention`; only with `delete`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<&'static str>,
     /// The size of the value; only with `put`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<u64>,
@@ -36,7 +39,18 @@ pub fn key_change(kind: &'static str, change: &KeyChanged, has_values: bool) -> 
         What::Put { value: Some(value), .. } if has_values => bytes("value", value),
         _ => Map::new(),
     };
-    KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time, value }
+    let key = bytes("key", &change.key);
+    KeyChange { r#type: kind, key, revision: change.revision, cause: cause(change), size, time, value }
+}
+
+/// Names the cause of a deletion.
+fn cause(change: &KeyChanged) -> Option<&'static str> {
+    match change.what {
+        What::Put { .. } => None,
+        What::Deleted(Cause::Request) => Some("request"),
+        What::Deleted(Cause::Expired) => Some("expired"),
+        What::Deleted(Cause::Retention) => Some("retention"),
+    }
 }
 
 /// Returns the event that ends the initial listing of `--from 0`.

@@ -54,13 +54,15 @@ pub struct Watch {
     #[arg(long)]
     pub values: bool,
     /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in
-    /// its environment describe the change
+    /// its environment describe the change. With --values, RUSTY_KV_VALUE has a value of up to 64 KiB without
+    /// zero bytes
     #[arg(long, value_name = "COMMAND")]
     pub exec: Option<OsString>,
 }
 
 pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let commands = args.exec.as_deref().map(|line| CommandRunner::new(line, console)).transpose()?;
+    let commands =
+        args.exec.as_deref().map(|line| CommandRunner::new(line, args.values, console)).transpose()?;
     let (mut runner, queue) = commands.unzip();
 
     let print = async {
@@ -282,6 +284,6 @@ mod tests {
             &Console::new(crate::terminal::console::Format::Json, false),
             &mut lines,
         );
-        assert_eq!(lines, b"{\"type\":\"delete\",\"key\":\"a b\",\"revision\":7}\n");
+        assert_eq!(lines, b"{\"type\":\"delete\",\"key\":\"a b\",\"revision\":7,\"cause\":\"request\"}\n");
     }
 }
