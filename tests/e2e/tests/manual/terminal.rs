@@ -91,11 +91,11 @@ impl<'a> Terminal<'a> {
     }
 
     pub fn start(&self, command: &str) -> Running {
-        let mut typed = command.to_owned();
+        let mut typed = format!("{}{command}", self.aliases);
         for (example, value) in &self.values {
             typed = typed.replace(example, value);
         }
-        self.bash.start(&["-O", "expand_aliases", "-ec", &format!("{}{typed}", self.aliases)])
+        self.bash.start(&["-O", "expand_aliases", "-ec", &typed])
     }
 
     /// Starts the command of a packaged template unit, such as `rusty-kv-mirror@offsite`.
