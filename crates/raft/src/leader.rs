@@ -1,4 +1,4 @@
-//! Leading: replication, commit, heartbeat rounds, stepping down.
+//! Leading: replication, commit, heartbeats, stepping down.
 //!
 //! Invariants:
 //! - only entries of the leader's own term are committed by counting (the paper's section 5.4.2); the leader
@@ -15,8 +15,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
-    Append, DiskSpace, EntriesRead, Entry, Index, LogId, Message, NeedEntries, Node, NodeId, Payload, ReadId,
-    Report,
+    Append, DiskSpace, EntriesRead, Entry, Index, LogId, Message, NeedEntries, Node, NodeId, Payload, Report,
     planted::{Bug, is_planted},
     progress::{Mode, Progress, Validity},
     reads::ReadRounds,
@@ -147,7 +146,7 @@ impl Node {
             peer.lag.tick(now, peer.match_index, commit, self.config.disk_stall_ticks);
         }
 
-        if now >= leader.heartbeat_deadline {
+        if now >= leader.heartbeat_deadline || leader.rounds.has_unasked_peers() {
             self.heartbeat();
             self.send_timeout_now_if_caught_up();
         }
@@ -229,18 +228,6 @@ impl Node {
         self.confirm_round();
     }
 
-    /// Queues a peer's read request for the next round. Refuses it if this node does not lead the request's
-    /// term, or if too many requests are waiting.
-    pub(crate) fn on_read_index(&mut self, from: NodeId, is_current_term: bool, id: ReadId) {
-        let is_queued = match &mut self.role {
-            Role::Leader(leader) => is_current_term && leader.rounds.join_from_peer(from, id),
-            _ => false,
-        };
-        if !is_queued {
-            self.send(from, Message::ReadIndexReply { id, index: None });
-        }
-    }
-
     /// Commits up to the highest index that is durable on a quorum, if that entry is of the current term.
     pub(crate) fn advance_commit(&mut self) {
         let me = self.config.id;
@@ -284,25 +271,6 @@ impl Node {
 
         self.disk_space != DiskSpace::Enough
             || !self.membership().has_quorum(|id| disk_space_of(id) == DiskSpace::Enough)
-    }
-
-    /// If reads are waiting, a leader opens a heartbeat round, and a follower asks its leader.
-    pub(crate) fn flush_reads(&mut self) {
-        let commit = self.commit_index;
-        let is_settled = self.is_settled_leader() || is_planted(Bug::ReadIndexBeforeNoop);
-        let is_new_round = match &mut self.role {
-            Role::Leader(leader) => is_settled && leader.rounds.open(commit),
-            Role::Follower(_) => {
-                self.forward_reads();
-                false
-            }
-            _ => false,
-        };
-
-        if is_new_round {
-            self.heartbeat();
-            self.confirm_round();
-        }
     }
 
     /// Sends each peer the entries that it lacks, as far as its window allows.
@@ -388,10 +356,12 @@ impl Node {
         self.send_append(id, append);
     }
 
-    fn heartbeat(&mut self) {
+    /// Probes every peer, and restarts the heartbeat timer.
+    pub(crate) fn heartbeat(&mut self) {
         let due = self.now + self.config.heartbeat_ticks;
         let Role::Leader(leader) = &mut self.role else { return };
         leader.heartbeat_deadline = due;
+        leader.rounds.record_all_asked();
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             self.probe(peer);
@@ -400,7 +370,7 @@ impl Node {
 
     /// Sends an empty append that ends just before the peer's next entry. It is a heartbeat and asks whether
     /// the logs agree up to there.
-    fn probe(&mut self, id: NodeId) {
+    pub(crate) fn probe(&mut self, id: NodeId) {
         let Role::Leader(leader) = &self.role else { return };
         let Some(peer) = leader.peers.get(&id) else { return };
         let offer =
@@ -457,27 +427,6 @@ impl Node {
         peer.heard_at = Some(now);
         peer.round = peer.round.max(round.min(latest));
         Some(peer)
-    }
-
-    /// Answers the reads of the open round if a quorum has responded to it.
-    pub(crate) fn confirm_round(&mut self) {
-        let me = self.config.id;
-        let Role::Leader(leader) = &self.role else { return };
-        let Some(round) = leader.rounds.open_round() else { return };
-
-        let has_answered = |id: NodeId| {
-            id == me || leader.peers.get(&id).is_some_and(|peer| peer.round >= round && !peer.forgot)
-        };
-        let is_confirmed = self.membership().has_quorum(has_answered) || is_planted(Bug::ReadWithoutRound);
-        if !is_confirmed {
-            return;
-        }
-
-        let Role::Leader(leader) = &mut self.role else { return };
-        let Some((index, readers)) = leader.rounds.confirm() else { return };
-        for reader in readers {
-            self.answer_read(reader, Some(index));
-        }
     }
 
     /// CheckQuorum: whether a quorum has responded within the election timeout before `tick`.

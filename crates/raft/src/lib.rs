@@ -135,6 +135,7 @@ mod node;
 mod output;
 pub mod planted;
 mod progress;
+mod read_index;
 mod reads;
 mod rng;
 mod role;

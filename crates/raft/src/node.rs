@@ -211,7 +211,8 @@ impl Node {
     pub fn idle_ticks(&self) -> u64 {
         let due = match &self.role {
             Role::Leader(leader)
-                if leader.peers.values().any(|peer| peer.awaits_commit(self.commit_index)) =>
+                if leader.rounds.has_unasked_peers()
+                    || leader.peers.values().any(|peer| peer.awaits_commit(self.commit_index)) =>
             {
                 self.now
             }
@@ -631,15 +632,6 @@ impl Node {
     pub(crate) fn refuse_reads(&mut self, tokens: Vec<u64>) {
         let refusal = Refusal::NotLeader(self.leader());
         self.out.reads.extend(tokens.into_iter().map(|token| ReadDone { token, result: Err(refusal) }));
-    }
-
-    /// Gives a waiting read its read index, or refuses the read if `index` is `None`.
-    pub(crate) fn answer_read(&mut self, reader: Reader, index: Option<Index>) {
-        match (reader, index) {
-            (Reader::Own(token), Some(index)) => self.out.reads.push(ReadDone { token, result: Ok(index) }),
-            (Reader::Own(token), None) => self.refuse_reads(vec![token]),
-            (Reader::Peer(peer, id), index) => self.send(peer, Message::ReadIndexReply { id, index }),
-        }
     }
 
     pub(crate) fn send_append(&mut self, peer: NodeId, append: Append) {

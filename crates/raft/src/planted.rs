@@ -43,6 +43,10 @@ pub enum Bug {
     ReusedReadId,
     /// A leader answers reads without a heartbeat round.
     ReadWithoutRound,
+    /// A leader answers a follower's read at once, before it knows what is committed.
+    AskerBeforeNoop,
+    /// A leader answers a follower's read at once, although the two are no quorum.
+    AskerIsNoQuorum,
     /// The voters change in one step, without a joint phase.
     SingleStepMembership,
     /// A configuration takes effect only once it is committed.

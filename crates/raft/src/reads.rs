@@ -10,6 +10,8 @@
 //! - answers are matched by round number within one term; answers from another boot or another term never
 //!   match. A new round number may be issued while a round is open, to probe a restarted peer. The open round
 //!   stays valid: answers to it or to any later round confirm it;
+//! - a round may begin with only the *quick* peers: the voters that confirmed the previous one within a tick. If
+//!   it is still open at the next tick, all peers are asked;
 //! - the number of waiting read requests from other members is limited, for each member and in total. Further
 //!   requests are refused, as if there were no leader.
 
@@ -49,6 +51,7 @@ pub struct ReadRounds {
     waiting: Vec<Reader>,
     /// How many of the waiting reads are requests of each member.
     requests_by_peer: BTreeMap<NodeId, usize>,
+    quick_peers: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
@@ -57,6 +60,9 @@ struct Round {
     /// The read index: the commit index at the time when the round was opened.
     index: Index,
     readers: Vec<Reader>,
+    /// The tick at which the round was opened.
+    opened_at: u64,
+    has_asked_all: bool,
 }
 
 impl ReadRounds {
@@ -97,28 +103,46 @@ impl ReadRounds {
         true
     }
 
-    /// Opens a round for all waiting reads, unless one is open. Returns true if the voters must be asked now.
-    pub fn open(&mut self, commit: Index) -> bool {
+    /// Opens a round for all waiting reads, unless one is open. If it does, a quorum must be asked now, and the
+    /// quick peers are returned.
+    pub fn open(&mut self, commit: Index, now: u64) -> Option<Vec<NodeId>> {
         if self.open.is_some() || self.waiting.is_empty() {
-            return false;
+            return None;
         }
 
         self.latest += 1;
         self.requests_by_peer.clear();
+        let readers = std::mem::take(&mut self.waiting);
         self.open =
-            Some(Round { number: self.latest, index: commit, readers: std::mem::take(&mut self.waiting) });
-        true
+            Some(Round { number: self.latest, index: commit, readers, opened_at: now, has_asked_all: false });
+        Some(std::mem::take(&mut self.quick_peers))
     }
 
-    /// Closes the open round after a quorum has answered it. Returns the read index and the reads that waited
-    /// for it.
-    pub fn confirm(&mut self) -> Option<(Index, Vec<Reader>)> {
-        self.open.take().map(|round| (round.index, round.readers))
+    /// Whether a round is open that has not been sent to all peers.
+    pub fn has_unasked_peers(&self) -> bool {
+        self.open.as_ref().is_some_and(|round| !round.has_asked_all)
+    }
+
+    /// Records that the open round, if there is one, has been sent to all peers.
+    pub fn record_all_asked(&mut self) {
+        if let Some(round) = &mut self.open {
+            round.has_asked_all = true;
+        }
+    }
+
+    /// Closes the open round after `voters` have completed a quorum for it. Returns the read index and the reads
+    /// that waited for it.
+    pub fn confirm(&mut self, voters: Vec<NodeId>, now: u64) -> Option<(Index, Vec<Reader>)> {
+        let round = self.open.take()?;
+        if round.opened_at == now {
+            self.quick_peers = voters;
+        }
+        Some((round.index, round.readers))
     }
 
     /// Takes all reads that still wait when the leadership ends.
     pub fn drain(&mut self) -> Vec<Reader> {
-        let mut readers = self.confirm().map_or(Vec::new(), |(_, readers)| readers);
+        let mut readers = self.open.take().map_or(Vec::new(), |round| round.readers);
         readers.append(&mut self.waiting);
         self.requests_by_peer.clear();
         readers

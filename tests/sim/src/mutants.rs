@@ -36,6 +36,8 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::ReadIndexBeforeNoop, found_by: &[Property::Linearizability] },
     Mutant { bug: Bug::ReadJoinsOpenRound, found_by: &[Property::Linearizability] },
     Mutant { bug: Bug::ReadWithoutRound, found_by: &[Property::Linearizability] },
+    Mutant { bug: Bug::AskerBeforeNoop, found_by: &[Property::Linearizability] },
+    Mutant { bug: Bug::AskerIsNoQuorum, found_by: &[Property::Linearizability] },
     Mutant { bug: Bug::SingleStepMembership, found_by: &[Property::QuorumOverlap] },
     Mutant { bug: Bug::ConfigOnCommit, found_by: &[Property::QuorumOverlap] },
     Mutant { bug: Bug::JointNeedsOnlyNew, found_by: &[Property::DurableOnAQuorum] },

@@ -105,6 +105,104 @@ fn a_leader_that_falls_refuses_its_reads() {
     )));
 }
 
+/// Returns the read indexes that the leader has sent since its messages were last taken.
+fn take_read_indexes(leader: &mut Member) -> Vec<u64> {
+    let index_of = |(_, _, message)| match message {
+        Message::ReadIndexReply { index, .. } => index,
+        _ => None,
+    };
+    leader.take_sent().into_iter().filter_map(index_of).collect()
+}
+
+/// Returns the peers to which the leader has sent an append since its messages were last taken.
+fn take_probed_peers(leader: &mut Member) -> Vec<u64> {
+    let sent = leader.take_sent().into_iter();
+    sent.filter(|(.., message)| matches!(message, Message::Append(_))).map(|(to, ..)| to).collect()
+}
+
+#[test]
+fn a_follower_that_completes_a_quorum_is_answered_at_once() {
+    let mut leader = Member::of(3);
+    let term = leader.lead();
+    let id = read_id(3, 1, 4);
+    let reply = (3, term, Message::ReadIndexReply { id, index: Some(1) });
+
+    leader.hear(3, term, Message::ReadIndex { id });
+    let sent = leader.take_sent();
+    assert!(matches!(&sent[0], (3, _, Message::Append(Append { commit: 1, .. }))), "it may apply: {sent:?}");
+    assert_eq!(sent[1..], *std::slice::from_ref(&reply));
+
+    leader.hear(3, term, Message::ReadIndex { id });
+    assert_eq!(leader.take_sent(), [reply]);
+}
+
+#[test]
+fn a_question_that_proves_too_little_waits_for_a_round() {
+    let ask = |leader: &mut Member, term, boot| {
+        leader.hear(3, term, Message::ReadIndex { id: read_id(3, boot, 4) });
+        take_read_indexes(leader)
+    };
+
+    let mut of_five = Member::of(5);
+    let term = of_five.lead();
+    assert_eq!(ask(&mut of_five, term, 1), [], "two of five are no quorum");
+
+    let mut unsettled = Member::with(3, &[1, 1], |_| {});
+    let term = unsettled.elect();
+    unsettled.sync();
+    unsettled.hear(3, term, accepted(2));
+    assert_eq!(ask(&mut unsettled, term, 1), [], "the no-op is not committed");
+
+    let mut leader = Member::of(3);
+    let term = leader.lead();
+    assert_eq!(ask(&mut leader, term, 2), [], "a new process may have forgotten a later term");
+
+    let report = raft::Report { boot: 2, ..report(raft::DiskSpace::Enough, 0) };
+    for round in [0, 9] {
+        leader.hear(3, term, Message::Rejected { prev: 1, hint: id(0, 0), round, report });
+    }
+    assert!(leader.take_sent().contains(&(3, term, Message::Forgot { durable: 1 })));
+    assert_eq!(ask(&mut leader, term, 2), [], "its disk has lost an entry");
+}
+
+#[test]
+fn a_round_asks_only_the_quick_quorum_until_the_next_tick() {
+    let mut leader = Member::of(3);
+    let term = leader.lead();
+    leader.read(1);
+    assert_eq!(take_probed_peers(&mut leader), [2, 3]);
+    leader.hear(3, term, answered(1, 1, 1));
+    leader.hear(2, term, answered(1, 1, 1));
+    assert!(leader.node.idle_ticks() > 0);
+
+    leader.read(2);
+    assert_eq!(take_probed_peers(&mut leader), [3]);
+    assert_eq!(leader.node.idle_ticks(), 0);
+    leader.ticks(1);
+    assert_eq!(take_probed_peers(&mut leader), [2, 3]);
+    leader.ticks(1);
+    assert_eq!(take_probed_peers(&mut leader), [], "the next attempt is the heartbeat");
+    leader.hear(2, term, answered(1, 1, 2));
+    assert_eq!(leader.reads.len(), 2);
+
+    leader.read(3);
+    assert_eq!(take_probed_peers(&mut leader), [2, 3], "the previous round was slow");
+}
+
+#[test]
+fn rounds_with_the_quick_quorum_postpone_no_heartbeat() {
+    let mut leader = Member::of(3);
+    let term = leader.lead();
+    let mut heartbeats = 0;
+    for round in 1..=20 {
+        leader.read(round);
+        leader.hear(3, term, answered(1, 1, round));
+        leader.ticks(1);
+        heartbeats += leader.appends_to(2).len();
+    }
+    assert_eq!((leader.reads.len(), heartbeats), (20, 1 + 20 / 5));
+}
+
 #[test]
 fn a_followers_question_is_answered_like_an_own_read() {
     let mut leader = Member::of(3);
