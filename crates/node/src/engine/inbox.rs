@@ -2,7 +2,7 @@
 //!
 //! A thread that delivers input runs the engine itself, unless another thread is already running it. So the
 //! response to a lone client never waits for a thread switch. Under load, batching is better: requests then wait
-//! for the engine's own thread, which also drives the ticks.
+//! until the runtime has nothing else to do. The engine's own thread drives the ticks.
 //!
 //! There are three queues, so that a flood of one kind cannot displace another:
 //! - results of the engine's own work, bounded by that work;
@@ -11,7 +11,7 @@
 
 use std::{
     sync::{
-        Condvar, Mutex,
+        Arc, Condvar, Mutex,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
@@ -19,7 +19,11 @@ use std::{
 
 use raft::Envelope;
 use replica::{BlobAcks, Command, Failure, Input, Reply};
-use tokio::sync::{mpsc::UnboundedSender, oneshot};
+use tokio::{
+    runtime,
+    sync::{mpsc::UnboundedSender, oneshot},
+    task::yield_now,
+};
 
 use super::{Watchdog, main_loop::EngineLoop};
 
@@ -27,7 +31,7 @@ use super::{Watchdog, main_loop::EngineLoop};
 /// their size within a few MiB.
 const MESSAGES_MAX: usize = 4_096;
 
-/// With more requests in flight than this, new ones are batched for the engine's own thread.
+/// With more requests in flight than this, new ones are batched.
 const QUIET_REQUESTS_MAX: usize = 8;
 /// Iterations that another thread runs before it leaves the rest to the engine's own thread.
 const ITERATIONS_MAX: usize = 4;
@@ -145,14 +149,13 @@ impl Inbox {
     }
 
     /// Queues a client's request. If the queue is full, the request is dropped without a reply.
-    pub fn request(&self, request: Request) -> Result<(), QueueFull> {
+    pub fn request(self: &Arc<Self>, request: Request) -> Result<(), QueueFull> {
         let mut pending = self.pending.lock().unwrap();
         if pending.requests.len() >= self.requests_max {
             return Err(QueueFull);
         }
 
-        // Only the first request in the queue has to make the engine run. This saves a system call per
-        // wakeup.
+        // Only the first request in the queue has to make the engine run.
         let is_first = pending.requests.is_empty();
         pending.requests.push(request);
         drop(pending);
@@ -163,8 +166,9 @@ impl Inbox {
     }
 
     /// Queues several requests at once. Those that do not fit are refused as overloaded.
-    pub fn requests(&self, mut batch: Vec<Request>) {
+    pub fn requests(self: &Arc<Self>, mut batch: Vec<Request>) {
         let mut pending = self.pending.lock().unwrap();
+        let is_first = pending.requests.is_empty();
         let capacity = self.requests_max.saturating_sub(pending.requests.len());
         let overflow = batch.split_off(capacity.min(batch.len()));
         pending.requests.append(&mut batch);
@@ -173,7 +177,9 @@ impl Inbox {
         for request in overflow {
             request.refuse(Failure::Overloaded);
         }
-        self.try_run_if_quiet();
+        if is_first {
+            self.try_run_if_quiet();
+        }
     }
 
     /// Ends the sleep of the engine's own thread.
@@ -190,13 +196,18 @@ impl Inbox {
         self.arrived.notify_one();
     }
 
-    /// Runs the engine on this thread if few requests are in flight, and otherwise wakes the engine's own
-    /// thread.
-    fn try_run_if_quiet(&self) {
-        if self.in_flight.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
-            self.try_run()
-        } else {
-            self.arrived.notify_one()
+    /// Runs the engine on this thread if few requests are in flight. Otherwise a task runs it once the requests
+    /// that have already arrived are queued, which costs less than waking the engine's own thread.
+    fn try_run_if_quiet(self: &Arc<Self>) {
+        match runtime::Handle::try_current() {
+            Ok(runtime) if self.in_flight.load(Ordering::Relaxed) > QUIET_REQUESTS_MAX => {
+                let inbox = self.clone();
+                runtime.spawn(async move {
+                    yield_now().await;
+                    inbox.try_run();
+                });
+            }
+            _ => self.try_run(),
         }
     }
 
@@ -290,7 +301,7 @@ mod tests {
 
     #[test]
     fn exactly_so_many_requests_wait_and_the_next_is_refused_at_once() {
-        let inbox = Inbox::new(3);
+        let inbox = Arc::new(Inbox::new(3));
         let (answers, mut answered) = unbounded_channel();
         let read = |number| Request::Read { reply: ReplyTo::Queue(number, answers.clone()) };
         inbox.request(read(1)).unwrap();
@@ -307,7 +318,7 @@ mod tests {
 
     #[test]
     fn peers_and_clients_have_separate_limits() {
-        let inbox = Inbox::new(1);
+        let inbox = Arc::new(Inbox::new(1));
         let (answers, _answered) = unbounded_channel();
         inbox.requests(
             (0..10).map(|number| Request::Read { reply: ReplyTo::Queue(number, answers.clone()) }).collect(),
