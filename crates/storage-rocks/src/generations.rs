@@ -330,6 +330,10 @@ impl StateStore for OpenGeneration {
         self.directory.record_damage(self.generation, self.state().with_value(key, visit))
     }
 
+    fn with_cached_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> bool {
+        self.state().with_cached_value(key, visit)
+    }
+
     fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         self.directory.record_damage(self.generation, self.state().scan_joined(scan, rest))
     }

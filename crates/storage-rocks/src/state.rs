@@ -301,6 +301,24 @@ impl StateStore for RocksState {
         Ok(())
     }
 
+    fn with_cached_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> bool {
+        let key = data_key(key);
+        if self.key_filter.as_ref().is_some_and(|key_filter| key_filter.rules_out(KeyHash::of(&key))) {
+            return true;
+        }
+
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::BlockCache);
+        match self.database.db.get_pinned_opt(&key, &options) {
+            // RocksDB can report a block that is not cached as an empty value.
+            Ok(Some(value)) if !value.is_empty() => {
+                visit(&value);
+                true
+            }
+            read => matches!(read, Ok(None)),
+        }
+    }
+
     fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let read = self.database.get(&data_key(key), &ReadOptions::default());
         Ok(read.map_err(|error| narrow_to_value(key, error))?.map(|value| value.to_vec()))

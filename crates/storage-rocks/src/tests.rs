@@ -566,3 +566,31 @@ fn old_tables_are_read_and_compacted() {
     pictures.wait_until_below(60);
     pictures.assert_values(0..100, |number| number >= 50);
 }
+
+#[test]
+fn a_cached_lookup_gives_the_right_answer_or_none() {
+    let mut disk = RocksStateDisk::create();
+    let pairs = Vec::from_iter((0..2_000_u32).map(|n| (n.to_be_bytes(), vec![n as u8; 1 + n as usize * 3])));
+    let writes = Vec::from_iter(pairs.iter().map(|(key, value)| Write::Put(key.to_vec(), value.clone())));
+    disk.state().write(&writes, raft::LogId::ZERO).unwrap();
+    disk.state().flush().unwrap();
+    disk.crash();
+
+    let cached = |key: &[u8]| {
+        let mut found = None;
+        disk.state().with_cached_value(key, &mut |value| found = Some(value.to_vec())).then_some(found)
+    };
+    let mut misses = 0;
+    for (key, value) in &pairs {
+        match cached(key) {
+            Some(found) => assert_eq!(found.as_ref(), Some(value)),
+            None => misses += 1,
+        }
+    }
+    assert!(misses > pairs.len() / 2, "a new process has not read them yet");
+
+    let (key, value) = &pairs[100];
+    disk.state().get(key).unwrap();
+    assert_eq!(cached(key), Some(Some(value.clone())));
+    assert_eq!(cached(b"absent"), Some(None));
+}

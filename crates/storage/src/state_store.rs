@@ -29,6 +29,12 @@ pub trait StateStore: Send + Sync + 'static {
         Ok(copy)
     }
 
+    /// Like [`with_value`](StateStore::with_value), but only if memory has the answer: it reads no disk, asks no
+    /// peer and records no damage. Returns false, without calling `visit`, if the answer is unknown.
+    fn with_cached_value(&self, _key: &[u8], _visit: &mut dyn FnMut(&[u8])) -> bool {
+        false
+    }
+
     /// Like [`get`](StateStore::get), but a damaged value is an error even if the
     /// [`Fallback`](crate::Fallback) has a copy.
     fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {

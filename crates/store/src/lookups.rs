@@ -1,11 +1,17 @@
 //! Linearizable reads of single keys, in batches.
 //!
-//! Reads that arrive together share one read barrier and one blocking task, which cost more than a lookup. A
-//! batch is closed before its barrier begins, so each read sees every write that was acknowledged before it.
+//! Reads that arrive together share one read barrier, which costs more than a lookup. A batch is closed before its
+//! barrier begins, so each read sees every write that was acknowledged before it.
+//!
+//! What memory can answer is looked up on the runtime, and the rest on the blocking pool. Even a lookup in memory
+//! can wait for a lock that is held during a write to the disk, so one worker of the runtime always stays out of it.
 
 use std::{
     mem,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use node::{
@@ -17,7 +23,9 @@ use replica::{
     Key,
     state::{self, Record},
 };
+use storage::StateStore;
 use tokio::{
+    runtime,
     sync::oneshot,
     task::{spawn_blocking, yield_now},
 };
@@ -26,9 +34,14 @@ use tokio::{
 /// serves reads in parallel.
 const TASK_KEYS_MAX: usize = 32;
 
-/// Collects concurrent lookups. It holds the open batch, whose barrier has not begun yet.
+/// Collects concurrent lookups.
 #[derive(Default)]
-pub struct LookupBatcher(Mutex<Vec<PendingLookup>>);
+pub struct LookupBatcher {
+    /// The open batch, whose barrier has not begun yet.
+    batch: Mutex<Vec<PendingLookup>>,
+    /// How many workers of the runtime are looking up keys in memory, or are about to.
+    busy_workers: AtomicUsize,
+}
 
 struct PendingLookup {
     key: Key,
@@ -47,7 +60,7 @@ impl LookupBatcher {
 
     /// Adds a lookup to the open batch, and returns the batch's new size.
     fn add(&self, lookup: PendingLookup) -> usize {
-        let mut batch = self.0.lock().unwrap();
+        let mut batch = self.batch.lock().unwrap();
         batch.push(lookup);
         batch.len()
     }
@@ -56,7 +69,7 @@ impl LookupBatcher {
     async fn serve_batch(self: Arc<Self>, node: Arc<Node>) {
         // Yield, so that the requests that have already arrived can join the batch.
         yield_now().await;
-        let mut batch = mem::take(&mut *self.0.lock().unwrap());
+        let batch = mem::take(&mut *self.batch.lock().unwrap());
 
         if let Err(error) = read_barrier(&node).await {
             for lookup in batch {
@@ -65,9 +78,19 @@ impl LookupBatcher {
             return;
         }
 
+        self.answer(node.state(), batch);
+    }
+
+    /// Answers lookups from `state`, now or from the blocking pool.
+    fn answer(&self, state: Arc<dyn StateStore>, mut batch: Vec<PendingLookup>) {
+        let workers = runtime::Handle::current().metrics().num_workers();
+        if self.busy_workers.fetch_add(1, Ordering::Relaxed) + 1 < workers {
+            batch = answer_from_memory(&*state, batch);
+        }
+
         while !batch.is_empty() {
             let part = batch.split_off(batch.len().saturating_sub(TASK_KEYS_MAX));
-            let state = node.state();
+            let state = state.clone();
             spawn_blocking(move || {
                 let results = Vec::from_iter(part.iter().map(|lookup| state::get(&*state, &lookup.key)));
                 // Reply only after all lookups, so that the runtime is woken once.
@@ -75,6 +98,106 @@ impl LookupBatcher {
                     let _caller_gone = lookup.reply.send(result.map_err(|error| unreadable(&error)));
                 }
             });
+        }
+
+        // If a snapshot has just replaced the state, this closes its database.
+        drop(state);
+        self.busy_workers.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Answers the lookups that need no disk, and returns the others.
+fn answer_from_memory(state: &dyn StateStore, batch: Vec<PendingLookup>) -> Vec<PendingLookup> {
+    let mut missed = Vec::new();
+    for lookup in batch {
+        match state::get_cached(state, &lookup.key) {
+            Some(record) => drop(lookup.reply.send(Ok(record))),
+            None => missed.push(lookup),
+        }
+    }
+    missed
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::RwLock, time::Duration};
+
+    use raft::LogId;
+    use storage::{JoinKeyFn, Pair, Scan, Write};
+
+    use super::*;
+
+    /// An empty state whose lookups in memory hang while its lock is held, as RocksDB's can during a flush.
+    #[derive(Default)]
+    struct LockedState {
+        lock: RwLock<()>,
+        lookups_in_memory: AtomicUsize,
+    }
+
+    impl StateStore for LockedState {
+        fn with_cached_value(&self, _: &[u8], _: &mut dyn FnMut(&[u8])) -> bool {
+            self.lookups_in_memory.fetch_add(1, Ordering::Relaxed);
+            self.lock.read().is_ok()
+        }
+
+        fn with_value(&self, _: &[u8], _: &mut dyn FnMut(&[u8])) -> Result<(), storage::Error> {
+            Ok(())
+        }
+
+        fn applied(&self) -> Result<LogId, storage::Error> {
+            unreachable!()
+        }
+
+        fn applied_durable(&self) -> Result<LogId, storage::Error> {
+            unreachable!()
+        }
+
+        fn scan_joined(&self, _: &Scan, _: &JoinKeyFn<'_>) -> Result<Vec<Pair>, storage::Error> {
+            unreachable!()
+        }
+
+        fn scan_reverse(&self, _: &Scan) -> Result<Vec<Pair>, storage::Error> {
+            unreachable!()
+        }
+
+        fn write(&self, _: &[Write], _: LogId) -> Result<(), storage::Error> {
+            unreachable!()
+        }
+
+        fn flush(&self) -> Result<(), storage::Error> {
+            unreachable!()
+        }
+
+        fn check(&self) -> Result<(), storage::Error> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn one_worker_stays_free_while_lookups_in_memory_hang() {
+        const BATCHES: usize = 10;
+
+        for workers in [1, 2, 4] {
+            let runtime = runtime::Builder::new_multi_thread().worker_threads(workers).build().unwrap();
+            let (batcher, state) = (Arc::new(LookupBatcher::default()), Arc::new(LockedState::default()));
+            let flush = state.lock.write().unwrap();
+
+            let (answers, answered) = std::sync::mpsc::channel();
+            for _ in 0..BATCHES {
+                let (batcher, state, answers) = (batcher.clone(), state.clone(), answers.clone());
+                runtime.spawn(async move {
+                    let (reply, response) = oneshot::channel();
+                    batcher
+                        .answer(state, vec![PendingLookup { key: Key::new(b"k".to_vec()).unwrap(), reply }]);
+                    answers.send(response.await.unwrap().unwrap()).unwrap();
+                });
+            }
+
+            let receive = || assert!(answered.recv_timeout(Duration::from_secs(60)).unwrap().is_none());
+            (0..BATCHES - (workers - 1)).for_each(|_| receive());
+            assert!(state.lookups_in_memory.load(Ordering::Relaxed) < workers);
+            drop(flush);
+            (0..workers - 1).for_each(|_| receive());
         }
     }
 }

@@ -119,7 +119,8 @@ pub use receivers::{
 };
 use record::RecordHeader;
 pub use record::{
-    Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
+    Head, HeadValue, Meta, Record, get, get_cached, head, heads, heads_reverse, list, records,
+    salvaged_records,
 };
 pub use references::{BlobRef, blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
 pub use repair::{Owner, ValueRecord, copy_destination, copy_for_peer, owners, repair};

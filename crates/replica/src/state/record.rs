@@ -81,11 +81,6 @@ pub enum HeadValue {
 /// Reads the record of a key, including a separate value.
 pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
     let start = record_key(key.as_bytes());
-    let decode_if_whole = |bytes: &[u8]| match separate_values::value_key(bytes) {
-        Some(_) => Ok(None),
-        None => Record::decode(bytes).map(|record| Some(record.owned())),
-    };
-
     if let Some(whole_record) = store.peek(&start, decode_if_whole)? {
         if let Some(record) = whole_record? {
             return Ok(Some(record));
@@ -100,6 +95,22 @@ pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
         }
     }
     Ok(None)
+}
+
+/// As [`get`], but only from memory. Returns `None` if that is not enough, or if anything is wrong.
+pub fn get_cached(store: &dyn StateStore, key: &Key) -> Option<Option<Record>> {
+    let mut answer = Some(None);
+    let mut decode = |bytes: &[u8]| answer = decode_if_whole(bytes).ok().flatten().map(Some);
+    let is_cached = store.with_cached_value(&record_key(key.as_bytes()), &mut decode);
+    answer.filter(|_| is_cached)
+}
+
+/// Decodes a stored record; `None` if its value is separate.
+fn decode_if_whole(bytes: &[u8]) -> Result<Option<Record>, Malformed> {
+    match separate_values::value_key(bytes) {
+        Some(_) => Ok(None),
+        None => Record::decode(bytes).map(|record| Some(record.owned())),
+    }
 }
 
 /// As [`get`], without reading a separate value, which may be damaged.
