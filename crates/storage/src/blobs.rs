@@ -32,6 +32,7 @@ mod damage;
 mod hash;
 mod inventory;
 mod reader;
+mod sync_queue;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -74,6 +75,7 @@ struct BlobDirectory {
     next_upload: AtomicU64,
     /// The number of uploads that have a temporary file.
     running_uploads: AtomicU64,
+    sync_queue: sync_queue::SyncQueue,
     /// The total size of those files.
     uploading_bytes: AtomicU64,
     written_bytes: AtomicU64,
@@ -128,6 +130,7 @@ impl Blobs {
             dir: dir.into(),
             next_upload: AtomicU64::new(0),
             running_uploads: AtomicU64::new(0),
+            sync_queue: Default::default(),
             uploading_bytes: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),

@@ -20,4 +20,4 @@ pub use collector::collect_garbage;
 pub use fetch::{is_at_peer, is_here, is_missing_everywhere, is_unreferenced};
 pub use fetcher::fetch_missing;
 pub use remote::{RemoteRange, Unavailable};
-pub use upload::{Upload, UploadError, confirm, upload_failed};
+pub use upload::{StreamSlots, Upload, UploadError, confirm, upload_failed};

@@ -32,7 +32,7 @@ use crate::{
     Error, Member, Node,
     engine::EngineStatus,
     error::{not_executed, rejected},
-    local_blobs::{BlobWriteError, BlobWriter},
+    local_blobs::{BlobWriteError, BlobWriter, push_queue::PushSlot},
     peers::is_in_contact,
     requests::not_leader,
 };
@@ -77,27 +77,52 @@ pub enum UploadError {
     LeaderChanged,
 }
 
+/// The slots for the streams of one upload. A peer that has been silent for an election timeout is left out, so
+/// that no chunk waits for it. It is sent the file afterwards, or fetches it.
+pub struct StreamSlots {
+    slots: Vec<(NodeId, PushSlot)>,
+    /// The peers that are up, but had no slot.
+    queued_peers: Vec<NodeId>,
+}
+
+impl StreamSlots {
+    /// Takes the slots that are free now.
+    pub fn take(node: &Node, status: &EngineStatus) -> StreamSlots {
+        let mut taken = StreamSlots { slots: Vec::new(), queued_peers: Vec::new() };
+        for peer in status.membership.members().filter(|id| *id != node.id && is_in_contact(node, *id)) {
+            match node.blobs.pushes_to(peer).try_stream() {
+                Some(slot) => taken.slots.push((peer, slot)),
+                None => taken.queued_peers.push(peer),
+            }
+        }
+        taken
+    }
+
+    /// Like `take`, but an upload that is known to be large first waits a while for the slots of a quorum.
+    pub async fn wait(node: &Node, status: &EngineStatus, size: u64) -> StreamSlots {
+        let try_quorum = || {
+            let taken = StreamSlots::take(node, status);
+            let has_stream = |id| id == node.id || taken.slots.iter().any(|(peer, _)| *peer == id);
+            (taken.queued_peers.is_empty() || status.membership.has_quorum(has_stream)).then_some(taken)
+        };
+        let taken = node.blobs.stream_queue.wait(size, try_quorum, || node.blobs.files.is_saturated()).await;
+        taken.unwrap_or_else(|| StreamSlots::take(node, status))
+    }
+}
+
 impl Upload {
-    /// Starts the transfer to this disk and to each peer. A peer that has been silent for an election timeout
-    /// is left out, so that no chunk waits for it. It is sent the file afterwards, or fetches it.
+    /// Starts the transfer to this disk, and to each peer that has a slot.
     ///
     /// Unless the upload `computes_hash`, its client has to send the hash at the end.
     pub fn open(
         node: Arc<Node>,
         cluster_id: [u8; 16],
-        status: &EngineStatus,
+        StreamSlots { slots, queued_peers }: StreamSlots,
         computes_hash: bool,
         progress: BlobProgress,
     ) -> Upload {
-        let mut streams = Vec::new();
-        let mut queued_peers = Vec::new();
-        for peer in status.membership.members().filter(|id| *id != node.id && is_in_contact(&node, *id)) {
-            match node.blobs.pushes_to(peer).try_stream() {
-                Some(slot) => streams.push(Push::open(node.clone(), cluster_id, peer, slot, &progress)),
-                None => queued_peers.push(peer),
-            }
-        }
-
+        let open = |(peer, slot)| Push::open(node.clone(), cluster_id, peer, slot, &progress);
+        let streams = slots.into_iter().map(open).collect();
         let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = computes_hash.then(blake3::Hasher::new);
         Upload { node, cluster_id, local, streams, queued_peers, progress, hasher, size: 0 }

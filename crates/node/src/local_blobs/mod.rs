@@ -17,6 +17,7 @@ mod reader;
 mod refill;
 mod serve;
 mod sources;
+mod stream_queue;
 mod uncollected;
 pub mod upload_permits;
 mod writer;
@@ -35,7 +36,8 @@ use tokio::{sync::Semaphore, time::Instant};
 
 use self::{
     downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks,
-    push_queue::PushQueue, refill::Refill, sources::FetchSources, upload_permits::UploadPermits,
+    push_queue::PushQueue, refill::Refill, sources::FetchSources, stream_queue::StreamQueue,
+    upload_permits::UploadPermits,
 };
 use crate::events;
 
@@ -61,6 +63,7 @@ pub struct LocalBlobs {
     /// Idle connections to peers, kept for sending the next blobs.
     pub links: Arc<PushLinks>,
     pub downlink: Downlink,
+    pub stream_queue: StreamQueue,
     full_reads: FullReads,
     pushes: Mutex<BTreeMap<NodeId, Arc<PushQueue>>>,
     refill: Mutex<Refill>,
@@ -79,6 +82,7 @@ impl LocalBlobs {
             waiting_uploads: Arc::new(Semaphore::new(WAITING_UPLOADS_MAX)),
             links: Arc::default(),
             downlink: Downlink::default(),
+            stream_queue: StreamQueue::default(),
             full_reads: FullReads::default(),
             pushes: Mutex::default(),
             refill: Mutex::default(),

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     Error, Node,
-    blobs::{BlobProgress, Upload, UploadError, is_here, upload_failed},
+    blobs::{BlobProgress, StreamSlots, Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
     local_blobs::{CHUNK_BYTES, upload_permits::UploadPermit},
     requests::{confirm_login, confirm_login_until, member, refused, try_permit},
@@ -274,14 +274,20 @@ impl IncomingValue {
             self.confirm_login().await?;
             let member = member(&self.node)?;
             let status = member.engine.status();
+            let size = self.admission.announced_size().unwrap_or(0);
+            let slots = match self.sender {
+                Sender::Relayed => StreamSlots::wait(&self.node, &status, size).await,
+                // Waiting streams of gRPC would use up the window of their connection.
+                Sender::Plain { .. } | Sender::Direct { .. } => StreamSlots::take(&self.node, &status),
+            };
             let upload = self.blob_upload.insert(Upload::open(
                 self.node.clone(),
                 member.cluster_id,
-                &status,
+                slots,
                 !self.is_direct(),
                 self.progress.clone(),
             ));
-            upload.expect_size(self.admission.announced_size().unwrap_or(0));
+            upload.expect_size(size);
         }
         Ok(())
     }

@@ -20,9 +20,11 @@ use crate::{Error, durable};
 
 /// A long blob is synced in steps of at most this size while it is written.
 pub const SYNC_STEP_BYTES: u64 = 4 << 20;
-/// The unsynced bytes that the running uploads divide among themselves. Any other sync on the card may have to
-/// wait for all of them.
+/// The unsynced bytes that the running uploads divide among themselves. A large upload's sync may have to wait for
+/// all of them.
 const UPLOADS_UNSYNCED_MAX_BYTES: u64 = 32 << 20;
+/// From this length on, an upload's syncs take turns with those of the others.
+const LARGE_UPLOAD_MIN_BYTES: u64 = 1 << 20;
 
 /// A blob being written. If the writer is dropped before it has finished, an upload is deleted. A pull is
 /// kept and can be resumed, unless it has failed.
@@ -100,6 +102,11 @@ impl Blobs {
             durable::start_writeback(&blob.writer.file);
         }
         self.0.commit(&mut batch)
+    }
+
+    /// Whether large uploads arrive faster than this disk takes them.
+    pub fn is_saturated(&self) -> bool {
+        self.0.sync_queue.waiting() > 0
     }
 
     /// Lists the blobs that [`pull`](Blobs::pull) has started and that are not finished.
@@ -184,7 +191,7 @@ impl BlobWriter {
     }
 
     /// Returns after how many bytes this writer syncs. Each upload syncs its own share, and never waits for
-    /// another's. Pulls have no share, because their caller limits them.
+    /// another's sender. Pulls have no share, because their caller limits them.
     fn sync_step_bytes(&self) -> u64 {
         if self.claim.is_some() {
             return SYNC_STEP_BYTES;
@@ -248,6 +255,8 @@ impl BlobWriter {
     /// memory, so the next sync succeeds although the bytes are not on the disk.
     fn sync(&mut self) -> Result<(), Error> {
         let previous_state = std::mem::replace(&mut self.state, WriterState::Failed);
+        let is_large_upload = self.claim.is_none() && self.len >= LARGE_UPLOAD_MIN_BYTES;
+        let _turn = is_large_upload.then(|| self.store.sync_queue.wait_for_turn(self.unsynced_bytes));
         self.file.sync_data().map_err(Error::io("cannot sync", &self.temp_path))?;
         self.state = previous_state;
         self.unsynced_bytes = 0;
