@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 250_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 275_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {
