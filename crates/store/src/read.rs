@@ -42,9 +42,10 @@ impl Handle {
         self.count_read(self.store.lookups.get(self.node(), key).await?.ok_or(Error::NotFound))
     }
 
-    /// Returns the seconds until a value expires, or `None` if it never does.
+    /// Returns the whole seconds until a value expires, or `None` if it never does.
     pub fn time_to_live_s(&self, record: &Record) -> Option<u64> {
-        Some(record.expires?.saturating_sub(self.node().timekeeper().clock().estimate(Instant::now())))
+        // The current second has begun, and does not count.
+        Some(record.expires?.saturating_sub(self.node().timekeeper().clock().estimate(Instant::now()) + 1))
     }
 
     /// As [`Handle::get`], without reading the value.

@@ -75,7 +75,7 @@ async fn a_value_with_a_ttl_keeps_its_headers_and_expires() {
 
     let read = send(plain(follower, "HEAD", "home/claim")).await.expect("200");
     assert_eq!(read.header("content-type"), Some("text/x-claim"));
-    assert!((3_500..=3_602).contains(&read.header("x-ttl").unwrap().parse::<u32>().unwrap()));
+    assert!((3_500..=3_601).contains(&read.header("x-ttl").unwrap().parse::<u32>().unwrap()));
     let kept = send(plain(follower, "POST", "-/keep?key=home/claim")).await.expect("400");
     assert!(kept.text().contains("expires"));
 
