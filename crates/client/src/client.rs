@@ -394,6 +394,6 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), Error> {
     }
 }
 
-fn rejected(reason: Reason, message: String) -> Error {
+pub(crate) fn rejected(reason: Reason, message: String) -> Error {
     Error::new(Kind::Rejected, message, explain::next_step(Kind::Rejected, reason)).because(reason)
 }

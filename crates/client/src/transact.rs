@@ -19,13 +19,16 @@ use bytes::Bytes;
 use prost::Message as _;
 use proto::v1::{self, Reason, transact_request as wire};
 
-use crate::client::{Client, check_key};
+use crate::client::{Client, check_key, rejected};
 use crate::connection::attempt::BRIEF;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{OpenedSource, Source};
+
+/// No valid transaction is larger. A node would not even read a much larger one, and so could not tell that it had no effect.
+const REQUEST_MAX_BYTES: usize = (1 << 20) + (64 << 10);
 
 /// A set of conditions and writes that is applied atomically. A cluster accepts up to 128 of each, with at
 /// most 1 MiB of keys and values in total.
@@ -101,6 +104,11 @@ impl Client {
         conditions.chain(request.writes.iter().map(|write| &write.key)).try_for_each(|key| check_key(key))?;
 
         let bytes = request.encoded_len();
+        if bytes > REQUEST_MAX_BYTES {
+            let message = "the keys and values of a transaction may have at most 1 MiB together";
+            return Err(rejected(Reason::ValueSize, message.into()));
+        }
+
         let mut retry = Retry::for_write(&self.pool, self.options.timeout);
         let mut retry_session = None;
         loop {

@@ -104,6 +104,9 @@ class Calls(unittest.TestCase):
             self.assertRaises(error, self.kv.set, "wrong", value, **options)
         self.assertIsNone(self.kv.get("wrong"))
         self.assertRaises(rusty_kv.RejectedError, self.kv.get, "")
+        for count in (18, 30):
+            too_large = {f"wrong/{number}": bytes(60_000) for number in range(count)}
+            self.assertRaisesRegex(rusty_kv.RejectedError, "1 MiB", self.kv.transact, set=too_large)
 
     def test_a_watch_begins_at_its_call(self):
         first = self.kv.set("config/a", "1")
