@@ -68,19 +68,23 @@ async fn login_of_token(
     let config =
         home::config().ok_or_else(|| usage("there is no home directory to keep a login in", "set HOME"))?;
     let logins = Logins::at(config.join("token-logins").join(hex::encode(token.id)));
-    if let Some(login) = logins.matching(None)?.pop() {
-        return Ok(login);
+    if logins.matching(None)?.is_empty() {
+        // Of several processes that start together, only the first uses the token.
+        let _lock = logins.prepare()?;
+        if logins.matching(None)?.is_empty() {
+            let peers = match targets {
+                Targets::Given(peers) => peers.clone(),
+                Targets::Find => find::all_addresses(options.cluster.as_deref(), options.timeout).await?,
+            };
+            logins.store(&admission::log_in(&token, who, &peers, options.timeout).await?)?;
+        }
     }
 
-    let peers = match targets {
-        Targets::Given(peers) => peers.clone(),
-        Targets::Find => find::all_addresses(options.cluster.as_deref(), options.timeout).await?,
-    };
-    let login = admission::log_in(&token, who, &peers, options.timeout).await?;
-    logins.store(&login)?;
-
     // Only a login that was read from its file saves its renewals there.
-    Ok(logins.matching(None)?.pop().unwrap_or(login))
+    let login = logins.matching(options.cluster.as_deref())?.pop();
+    login.ok_or_else(|| {
+        usage("the token belongs to another cluster than the chosen one", "give only the token")
+    })
 }
 
 fn usage(message: impl Into<String>, next: &str) -> Error {

@@ -12,6 +12,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from pathlib import Path
+from unittest import mock
 
 import rusty_kv
 
@@ -24,7 +25,14 @@ class Calls(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.kv = rusty_kv.connect(token=os.environ["TOKEN"], timeout=60)
+        def connect(_):
+            return rusty_kv.connect(token=os.environ["TOKEN"], timeout=60)
+
+        # Neither a login that cannot be stored nor a race may use the token up.
+        with mock.patch.dict(os.environ, HOME="/dev/null", XDG_CONFIG_HOME="/dev/null"):
+            cls().assertRaises(rusty_kv.FileError, connect, 0)
+        with ThreadPoolExecutor(4) as pool:
+            cls.kv, *_ = pool.map(connect, range(4))
 
     def test_values_of_any_size_by_every_route(self):
         for size in SIZES:
@@ -186,6 +194,8 @@ class Calls(unittest.TestCase):
         self.kv.set("shared/a", "1")
         self.assertEqual(reader.get("shared/a"), b"1")
         self.assertRaises(rusty_kv.RejectedError, reader.set, "shared/a", "2")
+        with self.assertRaisesRegex(rusty_kv.RejectedError, "another cluster"):
+            rusty_kv.connect(token=os.environ["READ_TOKEN"], cluster="other")
         self.assertRaisesRegex(rusty_kv.RejectedError, "no login", rusty_kv.connect().get, "shared/a")
         self.assertRaisesRegex(rusty_kv.RejectedError, "not the node's port", rusty_kv.connect, os.environ["HTTP"])
 

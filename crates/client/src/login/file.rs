@@ -320,6 +320,18 @@ impl Logins {
         self.dir.join(format!("{}.toml", login.cluster_id))
     }
 
+    /// Makes sure that a login can be stored, before a token is spent on it. Other processes wait here until the
+    /// returned lock is dropped.
+    pub fn prepare(&self) -> Result<fs::File, Error> {
+        let lock = || {
+            home::make(&self.dir)?;
+            rustix::fs::access(&self.dir, rustix::fs::Access::WRITE_OK)?;
+            let dir = fs::File::open(&self.dir)?;
+            dir.lock().map(|()| dir)
+        };
+        lock().map_err(|error| Error::file(format!("cannot keep a login in {}", self.dir.display()), error))
+    }
+
     /// Stores a login in place of an earlier one for the same cluster. Returns the path.
     pub fn store(&self, login: &Login) -> Result<PathBuf, Error> {
         let path = self.path_of(login);

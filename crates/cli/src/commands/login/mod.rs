@@ -45,6 +45,7 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         Some(peers) => peers.clone(),
         None => find::all_addresses(settings.cluster.as_deref(), settings.options().timeout).await?,
     };
+    logins.prepare()?;
     let login = admission::log_in(&token, &user_at_host(), &peers, settings.options().timeout).await;
     let login = login.map_err(|error| match error.reason {
         Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
