@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, NamedTuple, TypeVar, overload
 
-from . import _native
+from . import _files, _native
 from ._convert import Data, Seconds, to_bytes, to_condition, to_seconds, to_str
 from ._lock import Lock, hold
 from ._watch import Change, NativeChange, Watch
@@ -21,6 +21,8 @@ Key = str | bytes
 Default = TypeVar("Default")
 # A mapping's key type is invariant, so `Key` would not accept a dict[str, ...].
 AnyKey = TypeVar("AnyKey", bound=Key)
+RevisionKey = TypeVar("RevisionKey", bound=Key)
+ValueKey = TypeVar("ValueKey", bound=Key)
 
 
 class Entry(NamedTuple):
@@ -117,9 +119,9 @@ class Client:
         # A watch lists the keys, and then reports in one batch what has changed meanwhile.
         watch = self._native.watch(to_bytes(prefix), 0)
         changes: list[NativeChange] = []
-        while (page := watch.next(None)) is not None:
-            changes += page
-        changes += watch.next(None) or ()
+        while watch.receive(changes, None):
+            pass
+        watch.receive(changes, None)
         del watch
 
         newest = {change[0]: change for change in sorted(changes, key=lambda change: change[:2])}
@@ -131,15 +133,16 @@ class Client:
         self,
         *,
         if_absent: Key | Iterable[Key] = (),
-        if_revision: Mapping[AnyKey, int] | None = None,
-        if_value: Mapping[AnyKey, Data] | None = None,
+        if_revision: Mapping[RevisionKey, int] | None = None,
+        if_value: Mapping[ValueKey, Data] | None = None,
         set: Mapping[AnyKey, Data] | None = None,
         delete: Key | Iterable[Key] = (),
         ttl: Seconds | None = None,
     ) -> int | None:
         """Sets and deletes keys atomically. Returns the new revision, or None if a condition is false.
 
-        It takes up to 128 conditions and 128 writes, with values of up to 64 KiB. `ttl` applies to all that are set.
+        It takes up to 128 conditions and 128 writes, with values of up to 64 KiB each and 1 MiB together. `ttl`
+        applies to all that are set.
         """
         revisions = [(key, 0) for key in _keys(if_absent)]
         revisions += [(to_bytes(key), revision) for key, revision in (if_revision or {}).items()]
@@ -172,12 +175,12 @@ class Client:
         if isinstance(source, bytes | bytearray | memoryview):
             return self._native.put(raw_key, bytes(source), condition)
 
-        _check_source(source)
+        _files.check_source(source)
         if isinstance(source, io.BytesIO):
             return self._native.put(raw_key, source.read(), condition)
-        if path := _path_of_whole_file(source):
+        if path := _files.path_of_whole_file(source):
             return self._native.put_path(raw_key, path, condition)
-        return self._native.put_file(raw_key, source, condition)
+        return _files.upload(source, self._native.begin_upload(raw_key, condition))
 
     def download(self, key: Key, target: str | os.PathLike[str] | SupportsWrite[bytes]) -> int:
         """Writes a value to a path or a binary file object, and returns its size. Raises KeyError if it is absent.
@@ -187,7 +190,7 @@ class Client:
         if isinstance(target, str | os.PathLike):
             size = self._native.download_path(to_bytes(key), target)
         else:
-            size = self._native.download_file(to_bytes(key), target)
+            size = _files.download(self._native.begin_download(to_bytes(key)), target)
         if size is None:
             raise KeyError(key)
         return size
@@ -228,24 +231,3 @@ def _keys(keys: Key | Iterable[Key]) -> list[bytes]:
 
 def _pairs(values: Mapping[AnyKey, Data] | None) -> list[tuple[bytes, bytes]]:
     return [(to_bytes(key), to_bytes(value, "a value")) for key, value in (values or {}).items()]
-
-
-def _check_source(source: object) -> None:
-    """Refuses what is no binary file, and a file that was just written, of which nothing would be stored."""
-    if isinstance(source, io.TextIOBase) or not hasattr(source, "read"):
-        raise TypeError(f"upload takes bytes, a path or a file opened with 'rb', not {type(source).__name__}")
-
-    seek, tell, seekable = (getattr(source, name, None) for name in ("seek", "tell", "seekable"))
-    if seek and tell and (seekable is None or seekable()) and (position := tell()) > 0:
-        if not source.read(1):
-            raise ValueError("the file object is at its end, so nothing would be stored; call seek(0) first")
-        seek(position)
-
-
-def _path_of_whole_file(source: object) -> str | None:
-    """Returns a path for a file from `open`, with which its size is known and a failed upload can begin again."""
-    if not isinstance(source, io.BufferedReader) or not isinstance(source.raw, io.FileIO):
-        return None
-    if source.seekable() and source.tell() == 0:
-        return f"/proc/self/fd/{source.fileno()}"
-    return None

@@ -1,6 +1,7 @@
 """Locks with one holder in the whole cluster."""
 
 import math
+import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -38,11 +39,13 @@ class Lock:
 
 @contextmanager
 def hold(name: str, queue: _native.LockQueue, timeout_s: float | None) -> Iterator[Lock]:
+    pid = os.getpid()
     native = acquire(name, queue, timeout_s)
     try:
         yield Lock(name, native)
     finally:
-        was_held = native.release()
+        # A forked child that leaves the block does not release its parent's lock.
+        was_held = os.getpid() != pid or native.release()
     if not was_held:
         raise LockLostError(f"the lock {name!r} was lost before its block ended, so another holder may have overlapped")
 

@@ -52,8 +52,9 @@ class Watch:
     def __init__(self, client: _native.Client, prefix: bytes, after: int | None) -> None:
         self._client = client
         self._native = client.watch(prefix, after)
+        self._received: deque[NativeChange] = deque()
         # The first response comes at once, and fixes the revision at which the watch begins.
-        self._received = deque(self._native.next(None) or ())
+        self._native.receive(self._received, None)
 
     def __iter__(self) -> Self:
         return self
@@ -71,7 +72,7 @@ class Watch:
 
         while not self._received:
             try:
-                self._received.extend(self._native.next(left_s) or ())
+                self._native.receive(self._received, left_s)
             except NotExecutedError as error:
                 if not has_warned:
                     log.warning("a watch waits for the cluster: %s", error)

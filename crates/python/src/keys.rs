@@ -10,13 +10,13 @@ use client::{
     Check, Condition, Deleted, Options, Ready, Sink, Source, Transacted, Transaction, Value, Written,
 };
 use pyo3::{prelude::*, pybacked::PyBackedBytes};
-use tokio::sync::Mutex;
+use tokio::{io::DuplexStream, sync::Mutex};
 
 use crate::{
     blocking::{Executor, ProcessLocal, duration},
     connect::connect,
-    files::FileObject,
     locks::LockQueue,
+    transfer::{Running, Transfer},
     watch::{Watch, read_ahead},
 };
 
@@ -71,7 +71,9 @@ impl Client {
         value: PyBackedBytes,
         revision: Option<u64>,
     ) -> PyResult<Option<u64>> {
-        self.store(py, key, Ready::of(Source::Bytes(Bytes::from_owner(value))), revision)
+        self.0.run(py, |client| {
+            store(client, key, Ready::of(Source::Bytes(Bytes::from_owner(value))), revision)
+        })
     }
 
     fn put_path(
@@ -81,19 +83,13 @@ impl Client {
         path: PathBuf,
         revision: Option<u64>,
     ) -> PyResult<Option<u64>> {
-        self.store(py, key, Ready::with_mtime(&path), revision)
+        self.0.run(py, |client| store(client, key, Ready::with_mtime(&path), revision))
     }
 
-    fn put_file(
-        &self,
-        py: Python<'_>,
-        key: &[u8],
-        file: Py<PyAny>,
-        revision: Option<u64>,
-    ) -> PyResult<Option<u64>> {
-        let file = FileObject::new(file);
-        let source = Source::Pipe(FILE_OBJECT.into(), Box::new(file.clone()));
-        self.store(py, key, Ready::of(source), revision).map_err(|error| file.explain(error))
+    fn begin_upload(&self, py: Python<'_>, key: Vec<u8>, revision: Option<u64>) -> PyResult<Transfer> {
+        self.begin(py, move |client, pipe| async move {
+            store(&client, &key, Ready::of(Source::Pipe(FILE_OBJECT.into(), Box::new(pipe))), revision).await
+        })
     }
 
     fn put_expiring(
@@ -111,14 +107,14 @@ impl Client {
 
     /// Writes a value to a file, and returns its size; `None` if there is no such key.
     fn download_path(&self, py: Python<'_>, key: &[u8], path: PathBuf) -> PyResult<Option<u64>> {
-        self.fetch(py, key, async { Ok(Sink::file(&path).await?.with_mtime()) })
+        self.0.run(py, |client| async { fetch(client, key, Sink::file(&path).await?.with_mtime()).await })
     }
 
-    /// Like `download_path`, for a file object.
-    fn download_file(&self, py: Python<'_>, key: &[u8], file: Py<PyAny>) -> PyResult<Option<u64>> {
-        let file = FileObject::new(file);
-        let sink = Sink::stream(FILE_OBJECT, file.clone());
-        self.fetch(py, key, async { Ok(sink) }).map_err(|error| file.explain(error))
+    fn begin_download(&self, py: Python<'_>, key: Vec<u8>) -> PyResult<Transfer> {
+        self.begin(
+            py,
+            |client, pipe| async move { fetch(&client, &key, Sink::stream(FILE_OBJECT, pipe)).await },
+        )
     }
 
     /// Returns whether this call has deleted the key.
@@ -174,32 +170,35 @@ impl Client {
 }
 
 impl Client {
-    fn store(
+    fn begin<F: Future<Output = Result<Option<u64>, client::Error>> + Send + 'static>(
         &self,
         py: Python<'_>,
-        key: &[u8],
-        value: impl Future<Output = Result<Ready, client::Error>> + Send,
-        revision: Option<u64>,
-    ) -> PyResult<Option<u64>> {
-        self.0.run(py, |client| async move {
-            Ok(match client.put_ready(key, value.await?, condition(revision), &mut |_, _| {}).await? {
-                Written::Done(meta) => Some(meta.modify_revision),
-                Written::ConditionFalse(_) => None,
-            })
-        })
+        call: impl FnOnce(client::Client, DuplexStream) -> F + Send,
+    ) -> PyResult<Transfer> {
+        let running =
+            self.0.run(py, |client| async { Ok(Running::start(|pipe| call(client.clone(), pipe))) })?;
+        Ok(Transfer(self.0.executor.bind(running)))
     }
+}
 
-    fn fetch(
-        &self,
-        py: Python<'_>,
-        key: &[u8],
-        sink: impl Future<Output = Result<Sink<'static>, client::Error>> + Send,
-    ) -> PyResult<Option<u64>> {
-        self.0.run(py, |client| async move {
-            let meta = client.download(key, &mut sink.await?, &mut |_, _| {}).await?;
-            Ok(meta.map(|meta| meta.size))
-        })
-    }
+async fn store(
+    client: &client::Client,
+    key: &[u8],
+    value: impl Future<Output = Result<Ready, client::Error>>,
+    revision: Option<u64>,
+) -> Result<Option<u64>, client::Error> {
+    Ok(match client.put_ready(key, value.await?, condition(revision), &mut |_, _| {}).await? {
+        Written::Done(meta) => Some(meta.modify_revision),
+        Written::ConditionFalse(_) => None,
+    })
+}
+
+async fn fetch(
+    client: &client::Client,
+    key: &[u8],
+    mut sink: Sink<'_>,
+) -> Result<Option<u64>, client::Error> {
+    Ok(client.download(key, &mut sink, &mut |_, _| {}).await?.map(|meta| meta.size))
 }
 
 #[pyclass(frozen, module = "rusty_kv._native")]

@@ -5,16 +5,16 @@
 //!
 //! - `blocking` runs a future without the GIL, until it ends or a signal arrives.
 //! - `connect` chooses the login and finds the cluster.
-//! - `keys`, `watch` and `locks` have the classes.
-//! - `files` adapts file objects, and `errors` chooses exceptions.
+//! - `keys`, `transfer`, `watch` and `locks` have the classes.
+//! - `errors` chooses exceptions.
 #![cfg(feature = "module")]
 
 mod blocking;
 mod connect;
 mod errors;
-mod files;
 mod keys;
 mod locks;
+mod transfer;
 mod watch;
 
 #[pyo3::pymodule]
@@ -23,6 +23,7 @@ mod _native {
     use crate::{
         keys::{Client, Listing},
         locks::{Lock, LockQueue},
+        transfer::Transfer,
         watch::Watch,
     };
 

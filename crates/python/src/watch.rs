@@ -38,9 +38,9 @@ pub fn read_ahead(mut watch: client::watch::Watch) -> Events {
 
 #[pymethods]
 impl Watch {
-    /// Returns the next changes, which are none if `wait` passes first. Returns `None` once, at the end of the
-    /// existing keys.
-    fn next(&self, py: Python<'_>, wait: Option<f64>) -> PyResult<Option<Vec<Change>>> {
+    /// Appends the next changes to `received`, or none if `wait` passes first. Returns false once, at the end of the
+    /// existing keys. The changes are not returned, because a signal handler's exception would discard them.
+    fn receive(&self, py: Python<'_>, received: &Bound<'_, PyAny>, wait: Option<f64>) -> PyResult<bool> {
         let wait = wait.map(duration).transpose()?;
         let event = self.0.run(py, |events| async move {
             let next = async { events.lock().await.recv().await.expect("the task ends after the receiver") };
@@ -51,8 +51,11 @@ impl Watch {
         })?;
 
         match event {
-            Watched::Changes(changes) => Ok(Some(changes.into_iter().map(to_tuple).collect())),
-            Watched::Current => Ok(None),
+            Watched::Changes(changes) => {
+                let changes = Vec::from_iter(changes.into_iter().map(to_tuple));
+                received.call_method1("extend", (changes,)).map(|_| true)
+            }
+            Watched::Current => Ok(false),
             Watched::TooOld { .. } => Err(HistoryLostError::new_err(
                 "no board has all changes since this watch's revision any more; read the keys again, as \
                  watch(prefix, existing=True) does",

@@ -6,6 +6,8 @@ import multiprocessing
 import os
 import random
 import signal
+import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -177,6 +179,42 @@ class Calls(unittest.TestCase):
         self.assertRaises(KeyboardInterrupt, watch.poll, 60)
         self.kv.set("quiet/a", "1")
         self.assertEqual(next(watch).key, "quiet/a")
+
+    def test_a_signal_loses_no_change(self):
+        watch = self.kv.watch("interrupted/")
+
+        def interrupt(key):
+            os.kill(os.getpid(), signal.SIGINT)
+            self.kv.set(key, "1")
+
+        for key in (f"interrupted/{number}" for number in range(5)):
+            threading.Timer(0.21, interrupt, [key]).start()
+            self.assertRaises(KeyboardInterrupt, watch.poll, 60)
+            self.assertEqual(watch.poll(60).key, key)
+
+    def test_a_file_that_does_not_block_is_refused(self):
+        self.kv.set("blocking", bytes(1_000_000))
+        ends = os.pipe2(os.O_NONBLOCK)
+        with open(ends[0], "rb", buffering=0) as source, open(ends[1], "wb", buffering=0) as target:
+            self.assertRaises(BlockingIOError, self.kv.download, "blocking", target)
+            self.assertRaises(BlockingIOError, self.kv.upload, "blocking", source)
+        self.assertEqual(self.kv.get("blocking"), bytes(1_000_000))
+
+    def test_python_exits_while_a_daemon_thread_uses_a_file(self):
+        program = """
+import os, threading, time, rusty_kv
+class Endless:
+    def read(self, size):
+        has_begun.set()
+        while True:
+            time.sleep(0.0001)
+has_begun = threading.Event()
+kv = rusty_kv.connect(token=os.environ["TOKEN"], timeout=60)
+threading.Thread(target=kv.upload, args=("endless", Endless()), daemon=True).start()
+has_begun.wait(60)
+"""
+        self.assertEqual(subprocess.run([sys.executable, "-c", program], timeout=120).returncode, 0)
+        self.assertIsNone(self.kv.get("endless"))
 
     def test_a_forked_process_needs_its_own_connection(self):
         def child():
