@@ -259,6 +259,7 @@ mod tests {
                 "released",
                 "cluster",
                 "keys",
+                "python",
                 "http",
                 "pictures",
                 "alerts",
