@@ -213,7 +213,7 @@ kv = rusty_kv.connect(token=os.environ["TOKEN"], timeout=60)
 threading.Thread(target=kv.upload, args=("endless", Endless()), daemon=True).start()
 has_begun.wait(60)
 """
-        self.assertEqual(subprocess.run([sys.executable, "-c", program], timeout=120).returncode, 0)
+        subprocess.run([sys.executable, "-c", program], timeout=120, check=True)
         self.assertIsNone(self.kv.get("endless"))
 
     def test_a_forked_process_needs_its_own_connection(self):

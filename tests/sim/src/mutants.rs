@@ -1,8 +1,8 @@
 //! Planted bugs, and the properties that must detect each one.
 //!
 //! `AbaCompletion`, `ReusedReadId` and `SnapshotCutsNewer` are not included, because too few seeds create the
-//! conditions that they need; scripted tests of the core cover them. Bugs that a server could have around the
-//! replica (the anchor, page cache, flushes, names of blobs) are simulated by the world itself.
+//! conditions that they need; scripted tests of the core cover them, and a read request from a follower that has lost data. Bugs
+//! that a server could have around the replica (the anchor, page cache, flushes, names of blobs) are simulated by the world itself.
 
 use raft::planted::Bug;
 

@@ -238,7 +238,8 @@ impl World {
         let leader = match (self.plan.hunts_leaders, is_read) {
             // Reads go to the oldest leader and writes to the newest, because the oldest must not answer
             // without the newest writes.
-            (true, true) => oldest,
+            (true, true) => oldest
+                .map(|oldest| self.companion_of(oldest).filter(|_| draw & 1 << 50 == 0).unwrap_or(oldest)),
             (true, false) => leaders.iter().copied().max_by_key(term),
             (false, _) if draw & 1 << 50 == 0 => oldest,
             (false, _) => leaders.get((draw >> 20) as usize % leaders.len().max(1)).copied(),

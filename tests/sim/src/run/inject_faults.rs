@@ -78,6 +78,12 @@ impl World {
         Ok(())
     }
 
+    /// Returns the board that a hunted leader may keep on its side of a partition, and that also gets its reads. There is
+    /// one only if the others can elect a leader without the two.
+    pub(super) fn companion_of(&self, leader: usize) -> Option<usize> {
+        (self.plan.hunts_leaders && self.plan.voters >= 5).then(|| (leader + 1) % self.plan.voters)
+    }
+
     /// Applies a fault to the board or its links if that is possible now, and counts it if it has an effect.
     fn apply_fault(&mut self, fault: Fault, board: usize) -> Verdict {
         let now = self.now;
@@ -95,11 +101,15 @@ impl World {
             }
             Fault::Partition => {
                 let alone = self.plan.hunts_leaders || draw & 3 << 55 == 0;
+                let companion = self.companion_of(board).filter(|_| draw & 3 << 52 != 0);
+                let is_cut_off = |other| other == board || Some(other) == companion;
                 for from in 0..count {
                     for to in 0..count {
                         // Sometimes one board still reaches both sides.
                         let bridge = !alone && draw & 1 << 50 != 0 && (from == board || to == board);
-                        let apart = if alone {
+                        let apart = if companion.is_some() {
+                            is_cut_off(from) != is_cut_off(to)
+                        } else if alone {
                             from == board || to == board
                         } else {
                             (draw >> from) & 1 != (draw >> to) & 1
@@ -112,7 +122,13 @@ impl World {
                     // Stall the isolated leader's disk, so that its writes from the time of the partition are
                     // still being synced when it learns of its successor.
                     self.boards[board].next_sync = NextSync::Stalls(duration);
-                    let back = now + self.fault_rng.between(15, 70) * TICK;
+                    let mut back = now + self.fault_rng.between(15, 70) * TICK;
+                    if let Some(companion) = companion {
+                        // The two miss the election, and then go on as if nothing had happened.
+                        self.boards[board].paused_until = back;
+                        self.boards[companion].paused_until = back;
+                        back += self.fault_rng.between(15, 70) * TICK;
+                    }
                     self.queue.post(back, Event::Reconnect);
                 }
                 alone || draw & ((1 << count) - 1) != 0

@@ -50,7 +50,7 @@ pub struct Plan {
     /// Every board has its own settings. For example, a leader with long timeouts may have followers with
     /// short ones.
     pub mixed_settings: bool,
-    /// Faults aim at leaders, and partitions isolate them from all other boards, so that reads and writes
+    /// Faults aim at leaders, and partitions isolate them from all other boards, or from all but one, so that reads and writes
     /// reach deposed leaders.
     pub hunts_leaders: bool,
     /// Boards that crash do so repeatedly.
