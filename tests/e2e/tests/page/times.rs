@@ -33,6 +33,7 @@ const HEADINGS_AND_TIMES: &str = r"
     const texts = [...document.querySelectorAll('.view h2, [data-key] .label')].map(({ textContent }) => textContent);
     return texts.map((text) => text.match(/\d\d:\d\d|\d+ [A-Z]\w+/)[0]).join(', ');
 ";
+const VISIBLE_HEADINGS: &str = "return [...document.querySelectorAll('.view h2')].filter((heading) => heading.checkVisibility()).length;";
 
 /// Returns an MP4 file without frames, whose movie header has this time.
 fn video(time: OffsetDateTime) -> Vec<u8> {
@@ -62,6 +63,7 @@ impl Board {
         self.browser.fill("dialog[open] input", to).await;
         self.browser.press(keys::ENTER).await;
         self.browser.shows("Moved 1 file").await;
+        assert_eq!(self.browser.run(VISIBLE_HEADINGS, &[]).await, json!(0), "no day is left");
         self.open(&format!("folder=photos/{to}/")).await;
     }
 }

@@ -171,6 +171,7 @@ function clear() {
   jobs = [];
   list.replaceChildren();
   albumLinks.replaceChildren();
+  announce('');
   panel.hidden = true;
 }
 close.addEventListener('click', clear);
