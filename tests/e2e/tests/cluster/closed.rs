@@ -172,10 +172,12 @@ async fn tokens_and_logins_control_access() {
     }
     assert!(expect_exit(&boards.ask("camera", 0, &["set", "cam/1", "x"]), 5).contains("role write"));
 
-    // A login that cannot be saved says what became of the token.
+    // A login that cannot be saved leaves the token unused.
     std::os::unix::fs::symlink("missing/disk", boards.home("unmounted").join(".config")).unwrap();
-    let spare = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
-    assert!(expect_exit(&boards.ask("unmounted", 0, &["login", &spare]), 7).contains("one use of the token"));
+    let spare =
+        token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
+    assert!(expect_exit(&boards.ask("unmounted", 0, &["login", &spare]), 7).contains("cannot keep a login"));
+    expect_exit(&boards.ask("mounted", 0, &["login", &spare]), 0);
 
     // A token for boards admits no user, and a token for users admits no board. A token that is used up or
     // revoked admits nobody.
