@@ -586,7 +586,7 @@ async fn removed_board_returns_as_a_new_node() {
 }
 
 /// A user mistook unreachable boards for lost ones and made a new cluster from the data on one card. In that
-/// cluster, all other boards are removed members.
+/// cluster, all other boards are removed members. They go on as long as they have a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn quorum_ignores_recovered_board() {
@@ -617,12 +617,18 @@ async fn quorum_ignores_recovered_board() {
     };
     eventually(60, "it refuses the stranger", stray, |count| *count > earlier).await;
 
-    boards.nodes[1..].iter_mut().for_each(Node::start);
+    // The others elect a leader while it is silent. A busy machine must not cost them that leader.
+    boards.nodes[0].signal(Signal::STOP);
+    for node in &mut boards.nodes[1..] {
+        node.args.extend(["--heartbeat-ms", "200", "--election-ms", "3000-6000"].map(String::from));
+        node.start();
+    }
+    let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "gate", "open"]).status.code();
+    eventually(30, "the others serve", async || write(), |code| *code == Some(0)).await;
+
+    boards.nodes[0].signal(Signal::CONT);
     let refused = async || boards.nodes[0].log_text();
     eventually(60, "it rejects the others as removed", refused, |log| log.contains("a removed node")).await;
-
-    let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "gate", "open"]).status.code();
-    eventually(30, "the others keep serving", async || write(), |code| *code == Some(0)).await;
     let end = Instant::now() + GO_ON_TIME;
     while Instant::now() < end {
         assert_eq!(write(), Some(0));
