@@ -82,4 +82,9 @@ class Watch:
             if deadline is not None and (left_s := deadline - time.monotonic()) <= 0:
                 break
 
-        return Change(self._client, self._received.popleft()) if self._received else None
+        if not self._received:
+            return None
+        # Python runs signal handlers at calls, so none may follow the removal: an exception would lose the change.
+        change = Change(self._client, self._received[0])
+        del self._received[0]
+        return change

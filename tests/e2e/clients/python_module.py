@@ -192,6 +192,11 @@ class Calls(unittest.TestCase):
             self.assertRaises(KeyboardInterrupt, watch.poll, 60)
             self.assertEqual(watch.poll(60).key, key)
 
+        self.kv.set("interrupted/last", "1")
+        with mock.patch("rusty_kv._watch.Change", side_effect=KeyboardInterrupt):
+            self.assertRaises(KeyboardInterrupt, watch.poll, 60)
+        self.assertEqual(watch.poll(0).key, "interrupted/last")
+
     def test_a_file_that_does_not_block_is_refused(self):
         self.kv.set("blocking", bytes(1_000_000))
         ends = os.pipe2(os.O_NONBLOCK)
