@@ -38,6 +38,8 @@ const GROUP_AND_OTHER_BITS: u32 = 0o077;
 const ADDRESSES_MAX: usize = 16;
 /// The version of the file format.
 const FORMAT: u32 = 1;
+/// The space that must be free before a token is spent. A login takes less.
+const PROBE_BYTES: usize = 8 << 10;
 
 /// A user's login to one cluster.
 #[derive(Clone)]
@@ -325,9 +327,12 @@ impl Logins {
     pub fn prepare(&self) -> Result<fs::File, Error> {
         let lock = || {
             home::make(&self.dir)?;
-            rustix::fs::access(&self.dir, rustix::fs::Access::WRITE_OK)?;
             let dir = fs::File::open(&self.dir)?;
-            dir.lock().map(|()| dir)
+            dir.lock()?;
+
+            let probe = self.dir.join(".probe");
+            replace(&self.dir, &probe, &[0; PROBE_BYTES])?;
+            fs::remove_file(probe).map(|()| dir)
         };
         lock().map_err(|error| Error::file(format!("cannot keep a login in {}", self.dir.display()), error))
     }

@@ -8,7 +8,7 @@ use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
 use e2e::{
-    Node, Scratch, admit_request, client, client_command, connect_with, eventually, expect_exit,
+    Node, Scratch, SmallDisk, admit_request, client, client_command, connect_with, eventually, expect_exit,
     fake_identity, free_ports, token_in, within,
 };
 use proto::v1::admit_request::Who;
@@ -583,6 +583,23 @@ async fn removed_board_returns_as_a_new_node() {
     let join = ["--addr", &boards.nodes[0].address(), "cluster", "join", &token, "--yes", "rusty-kv"];
     assert!(expect_exit(&boards.on_board(2, &join), 0).contains("has left its cluster"));
     expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn login_on_a_full_disk_spends_no_token() {
+    let mut boards = Boards::up::<3>("full-home");
+    within(90, "the boards come together", boards.close()).await;
+    let token =
+        token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
+
+    let home = SmallDisk::mount(boards.scratch.path(), "home", 16 << 20);
+    fs::create_dir_all(home.path().join(".config/rusty-kv/logins")).unwrap();
+    let login = || client(home.path(), &["--addr", &boards.nodes[0].address(), "login", &token]);
+    home.fill();
+    assert!(expect_exit(&login(), 7).contains("No space left"));
+    home.free_up();
+    expect_exit(&login(), 0);
 }
 
 /// A user mistook unreachable boards for lost ones and made a new cluster from the data on one card. In that
