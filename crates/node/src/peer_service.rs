@@ -408,6 +408,19 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(answer_claim(&self.node, &request).await))
     }
 
+    async fn tell_expiry_time(
+        &self,
+        request: Request<wire::TellExpiryTimeRequest>,
+    ) -> Reply<wire::TellExpiryTimeResponse> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
+        leads(&self.node)?;
+        let time = self.node.timekeeper.state().clock.exact(Instant::now());
+        Ok(Response::new(wire::TellExpiryTimeResponse { time_ms: time.as_millis() as u64 }))
+    }
+
     async fn fetch_value(
         &self,
         request: Request<wire::FetchValueRequest>,

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use node::{requests::member, watch::ChangeHistory};
+use node::{requests::member, retention::expiry_time, watch::ChangeHistory};
 use replica::{
     Key, Value,
     state::{self, BucketRules, Head, PARTS_MAX, Record},
 };
-use tokio::time::Instant;
 
 use crate::{
     error::{Error, Result},
@@ -43,9 +42,9 @@ impl Handle {
     }
 
     /// Returns the whole seconds until a value expires, or `None` if it never does.
-    pub fn time_to_live_s(&self, record: &Record) -> Option<u64> {
+    pub async fn time_to_live_s(&self, record: &Record) -> Option<u64> {
         // The current second has begun, and does not count.
-        Some(record.expires?.saturating_sub(self.node().timekeeper().clock().estimate(Instant::now()) + 1))
+        Some(record.expires?.saturating_sub(expiry_time(self.node()).await.as_secs() + 1))
     }
 
     /// As [`Handle::get`], without reading the value.

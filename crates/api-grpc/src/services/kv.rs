@@ -52,7 +52,10 @@ impl kv_server::Kv for Services {
         let key = convert::parse_key(&request.get_ref().key)?;
         let store = self.handle(&request);
         let record = optional(store.get_record(key).await).map_err(api_error)?;
-        let ttl_s = record.as_ref().and_then(|record| store.time_to_live_s(record));
+        let ttl_s = match &record {
+            Some(record) => store.time_to_live_s(record).await,
+            None => None,
+        };
         Ok(Response::new(wire::GetResponse { ttl_s, ..convert::get_response(record) }))
     }
 

@@ -66,13 +66,15 @@ pub async fn list(store: &Handle, uri: &Uri) -> S3Result<Response<Body>> {
     });
     let (records, resume_after) = read.await.map_err(to_s3)?;
 
-    let items = records.into_iter().filter_map(|(key, record)| {
-        Some(item(String::from_utf8(key).ok()?, store.time_to_live_s(&record), &record))
-    });
+    let mut items = Vec::new();
+    for (key, record) in records {
+        let Ok(key) = String::from_utf8(key) else { continue };
+        items.push(item(key, store.time_to_live_s(&record).await, &record));
+    }
     let next = resume_after.map(|key| {
         format!("/{}?values&limit={limit}&after={}", encoded(&folder), percent_encode(&key, ESCAPED))
     });
-    Ok(json_response(&Page { items: items.collect(), next }))
+    Ok(json_response(&Page { items, next }))
 }
 
 fn limit(uri: &Uri) -> S3Result<usize> {

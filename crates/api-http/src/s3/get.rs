@@ -239,7 +239,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     let with_checksum =
         span.total_size.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
     let mut headers = served(record.metadata.as_ref(), name, with_checksum);
-    if let Some(ttl_s) = store.time_to_live_s(record) {
+    if let Some(ttl_s) = store.time_to_live_s(record).await {
         headers.insert(TTL_HEADER, ttl_s.into());
     }
     let expiration = expiration(&object.rules, record);

@@ -140,7 +140,7 @@ async fn open(
     let cluster_name = node.config.cluster_name.to_string();
     let clock = node.timekeeper.clock();
     let (frozen, head) = blocking(move || {
-        let head = head_of(&*frozen, clock.estimate(Instant::now()))?;
+        let head = head_of(&*frozen, clock.exact(Instant::now()).as_secs())?;
         let time = if stale.is_some() { last_write(&*frozen)?.map(time_to_wire) } else { head.time };
         Ok((frozen, wire::FreezeResponse { cluster_name, time, stale, ..head }))
     })

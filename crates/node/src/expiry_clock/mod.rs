@@ -176,8 +176,8 @@ impl ExpiryClock {
 
     /// The exact time as far as this node knows it. It is never ahead, and lags by the time that the last entry
     /// took to arrive.
-    pub fn estimate(&self, now: Instant) -> u64 {
-        self.time().saturating_add(now.saturating_duration_since(self.since).as_secs())
+    pub fn exact(&self, now: Instant) -> Duration {
+        Duration::from_secs(self.time()).saturating_add(now.saturating_duration_since(self.since))
     }
 
     /// How long it takes until the exact time is `at`.

@@ -1,6 +1,9 @@
 //! The expiry clock, shared between the task that advances it and the writes that need it.
 
-use std::sync::{Mutex, MutexGuard};
+use std::{
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
 
 use tokio::{sync::Notify, time::Instant};
 
@@ -12,6 +15,16 @@ pub struct Timekeeper {
     expiry: Mutex<ExpiryState>,
     /// Wakes the clock task before its next check is due.
     pub(crate) wake: Notify,
+    /// Locked while the leader is asked, so that concurrent reads share its answer.
+    pub(crate) leader_reading: tokio::sync::Mutex<Option<Reading>>,
+}
+
+/// The exact time, as the leader has told it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    pub time: Duration,
+    pub asked_at: Instant,
+    pub valid_until: Instant,
 }
 
 /// The clock, and the deadlines that decide when it has to advance.
@@ -35,7 +48,7 @@ impl Default for Timekeeper {
             next_expiry: None,
             is_stale: false,
         };
-        Timekeeper { expiry: Mutex::new(expiry), wake: Notify::new() }
+        Timekeeper { expiry: Mutex::new(expiry), wake: Notify::new(), leader_reading: Default::default() }
     }
 }
 

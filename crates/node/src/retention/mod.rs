@@ -18,6 +18,7 @@
 //! Two tasks run on every member:
 //! - `task` enforces the rules, using the modules below. It sees only a `host`, which `node_host` provides;
 //! - `clock_task` advances the `expiry_clock`, by which values, uploads and keys with a time to live expire.
+//!   `leader_time` reads it for clients.
 //!
 //! Which values to delete:
 //! - `choice` picks the next deletion, and `trash` finds the trash entries that are due;
@@ -49,6 +50,7 @@ mod fit;
 mod host;
 #[cfg(test)]
 mod key_scenarios;
+mod leader_time;
 mod members;
 mod multiparts;
 mod node_host;
@@ -75,6 +77,7 @@ use crate::Node;
 pub use admission::Admission;
 pub use claims::answer_claim;
 pub use clock_task::run_expiry_clock;
+pub use leader_time::expiry_time;
 pub use members::{disk_of, space_report};
 pub use node_host::enforce_bucket_rules;
 pub(crate) use planner::margin;

@@ -143,6 +143,13 @@ impl Raft for OldNode {
         unimplemented()
     }
 
+    async fn tell_expiry_time(
+        &self,
+        _: Request<v1::TellExpiryTimeRequest>,
+    ) -> Reply<v1::TellExpiryTimeResponse> {
+        unimplemented()
+    }
+
     async fn fetch_value(&self, _: Request<v1::FetchValueRequest>) -> Reply<v1::FetchValueResponse> {
         unimplemented()
     }

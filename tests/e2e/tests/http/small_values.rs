@@ -75,7 +75,7 @@ async fn a_value_with_a_ttl_keeps_its_headers_and_expires() {
 
     let read = send(plain(follower, "HEAD", "home/claim")).await.expect("200");
     assert_eq!(read.header("content-type"), Some("text/x-claim"));
-    assert!((3_500..=3_601).contains(&read.header("x-ttl").unwrap().parse::<u32>().unwrap()));
+    assert!((3_500..=3_600).contains(&read.header("x-ttl").unwrap().parse::<u32>().unwrap()));
     let kept = send(plain(follower, "POST", "-/keep?key=home/claim")).await.expect("400");
     assert!(kept.text().contains("expires"));
 
@@ -85,6 +85,28 @@ async fn a_value_with_a_ttl_keeps_its_headers_and_expires() {
     send(plain(follower, "GET", "home/claim?wait=1m").header("if-none-match", &etag))
         .await
         .expect_one_of(&["404"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_restarted_follower_tells_the_time_that_is_left() {
+    const AWAY_S: u64 = 4;
+
+    let (mut cluster, endpoints) = start("http-ttl-restart", 3).await;
+    let follower = cluster.followers(cluster.settled().await)[0];
+    put(&endpoints[follower], "home/claim?ttl=1h", "pi1").await;
+    cluster.nodes[follower].kill();
+    tokio::time::sleep(Duration::from_secs(AWAY_S)).await;
+    cluster.nodes[follower].start();
+    let leader = cluster.settled().await;
+
+    let left_s = async |node: usize| -> u64 {
+        let read = send(plain(&endpoints[node], "HEAD", "home/claim")).await.expect("200");
+        read.header("x-ttl").unwrap().parse().unwrap()
+    };
+    let at_leader_s = left_s(leader).await;
+    let at_follower_s = left_s(follower).await;
+    assert!((3_500..=at_leader_s).contains(&at_follower_s), "{at_follower_s} s, not {at_leader_s} s");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
