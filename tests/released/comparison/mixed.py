@@ -259,13 +259,15 @@ def rolling_upgrade(cluster: Cluster) -> None:
 
 
 def old_node_joins(cluster: Cluster) -> None:
-    """A fresh old node joins a new leader, and gets writes before it has learnt the feature level."""
-    leader, newcomer = NODES[:2]
+    """A fresh old node joins a new leader, and gets writes before it has learnt the feature level. An old
+    member keeps that level low enough for it."""
+    leader, newcomer, old_member = NODES
     cluster.upgraded.append(leader)
-    cluster.start(leader, "--expect 1")
-    cluster.run(f"await_level {NEW_CLIENT}")
+    cluster.start(leader, "--expect 2")
+    cluster.start_at(BASE_PORT + old_member, old_member, "--expect 2")
+    cluster.run(f"{client_at(NEW_CLIENT, leader)} wait --healthy")
 
-    cluster.start(newcomer, "--expect 2")
+    cluster.start(newcomer, "--expect 3")
     with cluster.under_first_writes(addresses(newcomer)):
         cluster.run(f"eventually {client_at(NEW_CLIENT, leader)} member add n{newcomer}")
 
