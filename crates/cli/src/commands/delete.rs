@@ -28,7 +28,8 @@ use crate::{
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 
-const CONCURRENT_DELETES_MAX: usize = 16;
+/// The deletes in flight share a sync of the log, so their number sets the rate.
+const CONCURRENT_DELETES_MAX: usize = 128;
 
 #[derive(clap::Args)]
 #[command(
