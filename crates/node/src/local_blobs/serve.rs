@@ -21,6 +21,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use replica::state::BlobRef;
 use storage::{BlobHash, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
@@ -78,14 +79,45 @@ pub fn serve(
     range: Range<u64>,
     has_space: bool,
 ) -> mpsc::Receiver<Result<Bytes, Error>> {
-    let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
     if range.is_empty() {
-        return queue;
+        return mpsc::channel(1).1;
     }
+    spawn_sender(RangeRequest { local_blobs, hash, range, has_space }, None)
+}
 
-    let request = RangeRequest { local_blobs, hash, range, has_space };
+/// Like [`serve`] for a range that is not empty, but returns `None` unless the blob is durable on this disk with
+/// this size. The check and the opening share a blocking task, which costs more than reading a cached picture.
+pub async fn serve_if_stored(
+    local_blobs: Arc<LocalBlobs>,
+    blob: BlobRef,
+    range: Range<u64>,
+    has_space: bool,
+) -> Option<mpsc::Receiver<Result<Bytes, Error>>> {
+    let request = RangeRequest { local_blobs, hash: BlobHash(blob.hash), range, has_space };
+    let open_if_stored = move || {
+        let is_stored =
+            matches!(request.local_blobs.files.has(&request.hash), Ok(Some(size)) if size == blob.size);
+        is_stored.then(|| (request.open(), request))
+    };
+    let (opened, request) = spawn_blocking(open_if_stored).await.ok()??;
+
+    if let Ok(OpenedBlob::Verified(verified)) = opened {
+        let (chunks, queue) = mpsc::channel(verified.len().max(1));
+        verified.into_iter().for_each(|chunk| chunks.try_send(Ok(chunk)).expect("the queue fits them"));
+        return Some(queue);
+    }
+    Some(spawn_sender(request, Some(opened)))
+}
+
+/// Starts the task that sends the chunks. It opens the blob, unless that was tried already.
+fn spawn_sender(
+    request: RangeRequest,
+    opened: Option<Result<OpenedBlob, Error>>,
+) -> mpsc::Receiver<Result<Bytes, Error>> {
+    let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
+    let hash = request.hash;
     tokio::spawn(async move {
-        if let Err(error) = request.send(&chunks).await {
+        if let Err(error) = request.send(opened, &chunks).await {
             log::warn!(blob:% = hash, error:%; "a blob cannot be read");
             let error = match error {
                 Error::Corrupt { .. } => report_damage(&request.local_blobs, hash, error).await,
@@ -99,9 +131,17 @@ pub fn serve(
 
 impl RangeRequest {
     /// Sends the range chunk by chunk. A receiver that leaves is no error.
-    async fn send(&self, chunks: &ChunkSender) -> Result<(), Error> {
+    async fn send(
+        &self,
+        opened: Option<Result<OpenedBlob, Error>>,
+        chunks: &ChunkSender,
+    ) -> Result<(), Error> {
         let request = self.clone();
-        let mut reader = match on_disk(self.hash, move || request.open()).await? {
+        let opened = match opened {
+            Some(opened) => opened,
+            None => on_disk(self.hash, move || request.open()).await,
+        };
+        let mut reader = match opened? {
             OpenedBlob::Verified(verified) => {
                 for chunk in verified {
                     let _receiver_gone = chunks.send(Ok(chunk)).await;

@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 
 use crate::{
     Error, Node,
-    blobs::{RemoteRange, Unavailable, is_here, is_missing_everywhere},
+    blobs::{RemoteRange, Unavailable, is_missing_everywhere},
     error::not_executed,
-    local_blobs::serve,
+    local_blobs::serve_if_stored,
     requests::read_state,
 };
 
@@ -123,8 +123,10 @@ fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<Blo
 /// piece could not be read or the client has left.
 async fn send(node: &Arc<Node>, piece: &BlobRange, chunks: &mpsc::Sender<Result<Bytes, Error>>) -> bool {
     let hash = BlobHash(piece.blob.hash);
-    if is_here(node, piece.blob).await {
-        let mut local = serve(node.blobs.clone(), hash, piece.range.clone(), !node.disk.is_full());
+    let has_space = !node.disk.is_full();
+    if let Some(mut local) =
+        serve_if_stored(node.blobs.clone(), piece.blob, piece.range.clone(), has_space).await
+    {
         while let Some(chunk) = local.recv().await {
             let chunk = chunk.map_err(|error| {
                 let message = format!("this node cannot read the value: {error}; ask another");
