@@ -27,11 +27,11 @@ const OPENSSH: UnpackedProgram = UnpackedProgram {
 /// that other servers did not understand.
 const FROM_PYPI: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
 
-/// The S3 packages of the AWS SDK for JavaScript. Later versions need a newer Node.js than Debian 12 has.
+/// The S3 packages of the AWS SDK for JavaScript.
 pub const FROM_NPM: [&str; 3] = [
-    "@aws-sdk/client-s3@3.967.0",
-    "@aws-sdk/s3-presigned-post@3.967.0",
-    "@aws-sdk/s3-request-presigner@3.967.0",
+    "@aws-sdk/client-s3@3.1203.0",
+    "@aws-sdk/s3-presigned-post@3.1203.0",
+    "@aws-sdk/s3-request-presigner@3.1203.0",
 ];
 
 /// Fetches the programs from Debian and PyPI. Failures are only printed.

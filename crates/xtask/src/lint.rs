@@ -15,8 +15,8 @@ const RUFF: &str = "ruff==0.16.9";
 const TYPED_PYTHON: [&str; 4] =
     ["ansible/collections", "ansible/filter_plugins", "crates/python/rusty_kv", "docs/examples"];
 const ACTIONLINT_VERSION: &str = "1.7.12";
-/// The linters of the web page. ESLint 9 is the last that runs on Debian 12's Node.js 18.
-const FROM_NPM: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "typescript@5.9.3"];
+/// The linters of the web page.
+const FROM_NPM: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "typescript@7.1.2"];
 const NPM_DIR: &str = "linters";
 /// The directory of the web page's files, with the configuration of ESLint and tsc.
 const PAGE_DIR: &str = "crates/api-http/src/page/files";

@@ -8,6 +8,9 @@ use std::process::Command;
 use crate::shell;
 use crate::workspace;
 
+/// The oldest major version of Node.js that is supported. Debian 12's is too old.
+const NODE_VERSION_MIN: u32 = 26;
+
 /// Fetches `packages`, each as `NAME@VERSION`, into `npm/<dir>/node_modules` in the target directory, unless
 /// they are there. Prints why they could not be fetched; the tests that need them then fail.
 pub fn fetch(dir: &str, packages: &[&str]) {
@@ -36,6 +39,7 @@ fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
         return Ok(());
     }
 
+    check_node()?;
     if dir.exists() {
         fs::remove_dir_all(&dir).map_err(with_path)?;
     }
@@ -45,4 +49,12 @@ fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
     npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--prefix"]);
     shell::run(npm.arg(&dir).args(packages))?;
     fs::write(stamp, package_list).map_err(with_path)
+}
+
+fn check_node() -> Result<(), String> {
+    let version = shell::output(Command::new("node").args(["--print", "parseInt(process.versions.node)"]));
+    match version.ok().and_then(|version| version.trim().parse().ok()) {
+        Some(NODE_VERSION_MIN..) => Ok(()),
+        _ => Err(format!("Node.js {NODE_VERSION_MIN} or newer is missing; get it from https://nodejs.org")),
+    }
 }

@@ -71,7 +71,6 @@ pub const STORIES: &[Package] = &[
     IPROUTE2,
     KEEPALIVED,
     PYTHON_VENV,
-    NPM,
     OPENSSL,
     CHROMIUM,
     CHROMEDRIVER,
@@ -166,13 +165,6 @@ const PYTHON_VENV: Package = Package {
 const CURL: Package =
     Package { name: "curl", why: "is the HTTP client of the tests", present: || has_tool("curl") };
 
-/// npm, which brings Node.js as a dependency.
-const NPM: Package = Package {
-    name: "npm",
-    why: "fetches and runs clients and linters in JavaScript",
-    present: || has_tool("npm") && has_tool("node"),
-};
-
 const CHROMIUM: Package =
     Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") };
 
@@ -194,7 +186,6 @@ const UNZIP: Package = Package { name: "unzip", why: "reads zip archives", prese
 
 /// Needed by the linters for scripts.
 pub const LINT: &[Package] = &[
-    NPM,
     PYTHON_VENV,
     Package { name: "shellcheck", why: "checks shell scripts", present: || has_tool("shellcheck") },
 ];
@@ -216,7 +207,6 @@ pub const ALERTS: &[Package] = &[OPENSSL];
 pub const HTTP: &[Package] = &[
     CURL,
     IPROUTE2,
-    NPM,
     PYTHON_VENV,
     CHROMIUM,
     Package { name: "libnss3-tools", why: "makes Chromium trust a CA", present: || has_tool("certutil") },
@@ -234,7 +224,6 @@ pub const PICTURES: &[Package] = &[
     PYTHON_VENV,
     E2FSPROGS,
     IPROUTE2,
-    NPM,
     LFTP,
     BUSYBOX,
     Package { name: "ffmpeg", why: "takes pictures from a camera's stream", present: || has_tool("ffmpeg") },

@@ -354,7 +354,7 @@ fn python_module(profile: Profile) -> Vec<Step> {
 /// The stage `pictures`.
 fn cameras(profile: Profile) -> Vec<Step> {
     pictures::fetch();
-    npm::fetch("axe", &["axe-core@4.14.1"]);
+    npm::fetch("axe", &["axe-core@4.14.2"]);
     fetch_for_ftp();
     vec![build(profile), tests_of("pictures", profile)]
 }

@@ -32,7 +32,6 @@ fn debian_packages(program: &str) -> &str {
         "ip" => "iproute2",
         "javac" => "default-jdk-headless",
         "mkfs.ext4" => "e2fsprogs",
-        "node" => "nodejs npm",
         "xz" => "xz-utils",
         same => same,
     }

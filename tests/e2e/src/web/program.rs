@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::AccessKey;
 use crate::binaries::binary;
 use crate::cluster::Cluster;
-use crate::prerequisites::{fetched, http_client, required};
+use crate::prerequisites::{fetched, http_client, installed};
 
 /// The time limit for one run. It is longer than any call in the tests takes, so that only a hang exceeds it.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
@@ -57,7 +57,8 @@ impl Program {
     /// Returns Node.js, whose `require` finds the npm packages that `stage` has fetched under the name
     /// `packages`.
     pub fn node(packages: &str, stage: &str, home: &Path) -> Program {
-        let node = Program::at(required("node"), home);
+        let node =
+            Program::at(installed("node").expect("Node.js is missing; get it from https://nodejs.org"), home);
         let marker = fetched(&format!("npm/{packages}/fetched"), stage);
         node.with("NODE_PATH", &marker.with_file_name("node_modules").to_string_lossy())
     }

@@ -21,7 +21,7 @@ export async function runChange(change) {
   const steps = continuing(change.steps).slice(change.isSingle ? -1 : 0);
   lastSteps = [];
   clearReports({ keepsUndo: true });
-  let report = change.isSingle ? null : showReport();
+  const report = change.isSingle ? null : showReport();
 
   let failure;
   for (const step of steps) {
@@ -40,7 +40,7 @@ export async function runChange(change) {
   const text = change.isSingle ? singleText(change, steps[0]) : summary(change.verb, steps, failure);
   const undo = isDone || !change.retry ? undoOf(change, steps) : change.retry;
   if (change.isSingle && isDone && !undo) announce(`${change.verb}.`);
-  else (report ??= showReport()).update(text, { undo });
+  else (report ?? showReport()).update(text, { undo });
   if (isDone) change.onDone?.(steps.flatMap(({ outcome }) => (outcome?.state === 'done' ? outcome.result : [])));
   return isDone;
 }

@@ -32,7 +32,7 @@ export function selectionBar(list, steps) {
     if (restoreButton.hasAttribute('aria-busy')) return;
     restoreButton.setAttribute('aria-busy', 'true');
     const chosen = checked().flatMap((box) => steps.get(box) ?? []);
-    if (chosen.length) await runChange({ verb: 'Restored', steps: chosen, isStopped: () => bar.hidden });
+    if (chosen.length) await runChange({ verb: 'Restored', steps: chosen, isStopped: () => Boolean(bar.hidden) });
     status.textContent = `${counted(checked().length, 'file')} selected`;
     restoreButton.removeAttribute('aria-busy');
   }
