@@ -41,7 +41,7 @@ jobs:
     timeout-minutes: 330
     # xtask.yml explains these options.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: >-
         --privileged --init --cgroupns=host --volume /dev:/dev --volume /tmp
         --volume /usr/local/lib/android:/unused/android --volume /usr/share/dotnet:/unused/dotnet

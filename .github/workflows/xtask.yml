@@ -47,7 +47,7 @@ jobs:
     # GitHub's limit is six hours.
     timeout-minutes: 330
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # --privileged     mounts, network namespaces, and a container engine inside
       # --init           reaps the processes that tests kill
       # --cgroupns=host  lets that engine create control groups
@@ -75,6 +75,9 @@ jobs:
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - id: cache
         # What an older cargo has left in target/ could hide that a newer one puts its files elsewhere.
         if: ${{ !inputs.newest-rust }}

@@ -164,6 +164,8 @@ impl ReleaseBuild {
 
     fn compile(&self, mut cargo: Command) -> Result<(), String> {
         cargo.args(["build", "--release", "--locked", "--timings", "--target", self.arch.triple()]);
+        // Debian's compiler is a few releases behind the one that Cargo.toml asks for.
+        cargo.arg("--ignore-rust-version");
         cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
         cargo.args(["--package", python::CRATE, "--features", python::FEATURE]);
         cargo.arg("--jobs").arg(jobs::for_compiling());

@@ -127,14 +127,14 @@ pub(super) async fn announce(node: &Node, discovery: &Discovery, scope: &Scope) 
     loop {
         let shared = node.settings.shared();
         tokio::select! {
-            never = run_claim(node, discovery, scope, &shared.name) => match never {},
+            () = run_claim(node, discovery, scope, &shared.name) => {}
             () = node.settings.until(|| node.settings.shared() != shared) => {}
         }
     }
 }
 
-/// Runs the checks and announcements of a `Claim` for the name `label`. Without a name, it waits forever.
-async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option<String>) -> Infallible {
+/// Runs the checks and announcements of a `Claim` for the name `label`, if there is one. Never returns.
+async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option<String>) {
     let Some(label) = label else { return std::future::pending().await };
     let name = HostName::new(discovery, label, node.id.0, node.config.port);
     let reporter = Reporter { node, label };

@@ -107,7 +107,7 @@ fn run_camera(mut upload: Command) {
     upload.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
 
     let mut was_stored = true;
-    for number in 0.. {
+    for number in 0..u32::MAX {
         let started_at = Instant::now();
         let is_stored = send(&mut upload, &camera::picture(number)).unwrap_or(false);
         match (was_stored, is_stored) {

@@ -62,7 +62,7 @@ async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
     let file = cluster.path().join("picture.jpg");
 
     let cameras = async {
-        for round in 0.. {
+        for round in 0..usize::MAX {
             // `working` and `guessed` must raise no alert. They send first, so that a false alert would
             // arrive before the expected ones.
             send(put(1, "cams/elsewhere/1.jpg").with_password(&working), 403).await;

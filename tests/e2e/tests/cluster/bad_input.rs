@@ -206,7 +206,7 @@ async fn clients_that_never_read() {
         let counted = sent.clone();
         let requests = calls.requests.clone();
         let sender = tokio::spawn(async move {
-            for tag in 0.. {
+            for tag in 0..u64::MAX {
                 requests.send(v1::CallRequest { tag, call: Some(call(tag)) }).await.unwrap();
                 counted.fetch_add(1, Ordering::Relaxed);
             }

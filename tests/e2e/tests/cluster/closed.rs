@@ -588,7 +588,7 @@ async fn removed_board_returns_as_a_new_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn login_on_a_full_disk_spends_no_token() {
-    let mut boards = Boards::up::<3>("full-home");
+    let boards = Boards::up::<3>("full-home");
     within(90, "the boards come together", boards.close()).await;
     let token =
         token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));

@@ -274,7 +274,7 @@ async fn message_and_connection_limits() {
     let (requests, taken) = (calls.requests.clone(), Arc::new(AtomicUsize::new(0)));
     let count = taken.clone();
     let sender = tokio::spawn(async move {
-        for tag in 0.. {
+        for tag in 0..u64::MAX {
             requests.send(CallRequest { tag, call: Some(set(b"key", vec![0; WRITE_BYTES])) }).await.unwrap();
             count.fetch_add(WRITE_BYTES, Ordering::Relaxed);
         }

@@ -21,7 +21,7 @@ async fn a_prefix_never_shows_half_a_transaction() {
 
     let writer = client.clone();
     let writing = tokio::spawn(async move {
-        for turn in 0_u64.. {
+        for turn in 0..u64::MAX {
             let (old, new) = if turn % 2 == 0 { (b"db/b", b"db/y") } else { (b"db/y", b"db/b") };
             let both = Transaction::new().set(b"db/a", turn.to_string()).set(b"db/z", turn.to_string());
             writer.transact(&both.delete(old).set(new, "moved")).await.unwrap();
