@@ -220,6 +220,7 @@ mod tests {
                 name: name.into(),
                 addr,
                 index: None,
+                mac_addr: None,
                 oper_status: if_addrs::IfOperStatus::Up,
                 is_p2p,
             }

@@ -151,7 +151,7 @@ fn level_0_encoding_is_stable() {
         (Outcome::Trust(TrustOutcome::TokenUsedUp), &[6, 4]),
     ];
     for (outcome, bytes) in fixed {
-        assert_eq!(postcard::to_stdvec(&outcome).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&outcome).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Outcome>(bytes).unwrap(), outcome);
     }
 }

@@ -171,8 +171,8 @@ pub(crate) fn corrupt(path: &Path, what: &str, detail: &str) -> Error {
 
 /// Appends the postcard encoding of `record` to `bytes`, without a version or a checksum.
 pub(crate) fn append(bytes: &mut Vec<u8>, record: &impl Serialize) {
-    *bytes =
-        postcard::to_extend(record, std::mem::take(bytes)).expect("plain structs always encode into a Vec");
+    *bytes = postcard::serialize_with_flavor(record, std::mem::take(bytes))
+        .expect("plain structs always encode into a Vec");
 }
 
 /// Checks a version byte. 0 is damage, and any other unknown version is a newer format.

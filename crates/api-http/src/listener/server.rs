@@ -22,7 +22,7 @@ use hyper::{
     },
 };
 use node::web_access::authority::{HttpsCertificate, authority};
-use s3s::{Body, S3Error, s3_error, service::S3Service};
+use s3s::{Body, S3Error, s3_error};
 use store::{AccessKey, Keyring, Store};
 
 use super::{
@@ -38,7 +38,7 @@ use crate::{
     parse::auth_header::{ClaimedAuth, is_from_foreign_page},
     plain,
     responses::{harden, identify, refusal, text_response},
-    s3,
+    s3::{self, S3Service},
 };
 
 const WELCOME: &str = "\
@@ -109,7 +109,7 @@ impl ClientConnection {
 
 impl HttpServer {
     pub fn new(store: Store, monitor: Arc<Monitor>) -> HttpServer {
-        let s3 = s3::service(&store);
+        let s3 = S3Service(store.clone());
         HttpServer {
             store,
             https: HttpsCertificate::default(),

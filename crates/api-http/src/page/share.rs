@@ -14,7 +14,7 @@ use hyper::{
     header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue},
 };
 use node::web_access::authority;
-use s3s::{Body, S3Error, s3_error, service::S3Service};
+use s3s::{Body, S3Error, s3_error};
 use serde::Serialize;
 use store::{
     AccessKey, Handle, Key, Keyring, Object, Principal, Store,
@@ -33,7 +33,7 @@ use crate::{
     body::RequestBody,
     errors::{to_s3, with_status},
     parse::percent::{decoded, encoded},
-    s3,
+    s3::{self, S3Service},
     thumbnails::{ThumbnailError, Thumbnails},
 };
 

@@ -1,8 +1,8 @@
 //! Determines which headers the signature of an S3 request claims to cover. `s3s` verifies the signature
 //! itself.
 //!
-//! `s3s` verifies the headers that the client has signed, and then trusts the unsigned ones too. Without the
-//! checks here, the holder of a presigned upload URL could add `x-amz-copy-source` and copy any object.
+//! A signature must cover the host and every `x-amz` header, and must expire. Otherwise the holder of a presigned
+//! upload URL could add `x-amz-copy-source` and copy any object.
 
 use http::{
     HeaderMap, Uri,
@@ -13,7 +13,7 @@ use time::{PrimitiveDateTime, macros::format_description};
 use crate::parse::percent::decoded;
 
 /// Headers that describe how the body is sent. Clients may add them after signing.
-const BODY_FRAMING_HEADERS: [&str; 4] =
+pub const BODY_FRAMING_HEADERS: [&str; 4] =
     ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer", "x-amz-checksum-algorithm"];
 /// The parameters of a presigned URL that belong to its signature.
 const SIGNATURE_PARAMETERS: [&str; 7] = [

@@ -22,11 +22,16 @@ use hyper::{
     Method, Request, Response, Uri,
     header::{CACHE_CONTROL, CONTENT_LOCATION, HeaderValue, LOCATION},
 };
-use s3s::{Body, S3Error, s3_error, service::S3Service};
+use s3s::{Body, S3Error, s3_error};
 use store::Handle;
 
 pub use self::wait::Wait;
-use crate::{body::RequestBody, parse::percent::encoded, responses::text_response, s3};
+use crate::{
+    body::RequestBody,
+    parse::percent::encoded,
+    responses::text_response,
+    s3::{self, S3Service},
+};
 
 /// Handles a request whose access key is authenticated.
 pub async fn respond(

@@ -19,7 +19,7 @@ use super::{checksums::uncheckable, get::take_header_overrides, lifecycle, paylo
 use crate::{
     camera_refusals::Uploader,
     errors::to_s3,
-    parse::signature::{hoisted_headers, is_fully_signed, is_in_url, is_version_2},
+    parse::signature::{BODY_FRAMING_HEADERS, hoisted_headers, is_fully_signed, is_in_url, is_version_2},
 };
 
 /// Header prefixes that we reject instead of ignoring: encryption, protection from being deleted,
@@ -100,7 +100,9 @@ struct FullySigned(bool);
 
 /// Records whether the signature covers the request, and then turns the `x-amz` parameters of a presigned URL
 /// into headers. Version 4 covers them as parameters, and version 2 as headers.
-pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
+///
+/// Returns the names of the `x-amz` headers that need not be in the list of signed headers.
+pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<Vec<String>> {
     if is_version_2(request.uri(), request.headers()) && !is_in_url(request.uri()) {
         return Err(s3_error!(
             InvalidRequest,
@@ -114,8 +116,10 @@ pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
     let hoisted = hoisted_headers(request.uri(), request.headers()).ok_or_else(|| {
         s3_error!(InvalidArgument, "an x-amz parameter of the URL is not valid as a header")
     })?;
+    let exempt =
+        hoisted.keys().map(HeaderName::as_str).chain(BODY_FRAMING_HEADERS).map(String::from).collect();
     request.headers_mut().extend(hoisted);
-    Ok(())
+    Ok(exempt)
 }
 
 /// Fails if a header asks for a checksum or a feature that this store does not support.

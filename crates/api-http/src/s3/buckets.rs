@@ -50,7 +50,8 @@ pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<
 /// every run, even with access keys that may not create buckets.
 pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Reply<CreateBucketOutput> {
     let name = request.input.bucket.clone();
-    let response = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
+    let response =
+        S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")), ..Default::default() });
     if require_bucket(store, &name).await.is_ok() {
         return Ok(response);
     }

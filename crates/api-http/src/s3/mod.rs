@@ -54,10 +54,10 @@ use std::sync::Arc;
 use hyper::{Request, header::AUTHORIZATION};
 use s3s::{
     Body, HttpResponse, S3, S3Request, S3Response, S3Result,
-    config::{S3Config, S3ConfigProvider},
+    config::{S3Config, StaticConfigProvider},
     dto::*,
     s3_error,
-    service::{S3Service, S3ServiceBuilder},
+    service::S3ServiceBuilder,
 };
 use store::{Handle, Store, now};
 
@@ -78,24 +78,19 @@ const SKEW_MAX_S: u32 = 900;
 /// The result of a handler.
 type Reply<T> = S3Result<S3Response<T>>;
 
-/// Builds the `s3s` service to pass to [`call`].
-pub fn service(store: &Store) -> S3Service {
-    let mut service = S3ServiceBuilder::new(S3Handlers);
-    service.set_auth(Authenticator(store.clone()));
-    service.set_access(Authenticator(store.clone()));
-    service.set_config(Arc::new(Settings::default()));
-    service.build()
-}
+/// Serves the S3 calls of one store; see [`call`].
+pub struct S3Service(pub Store);
 
 /// Handles a request. Its extensions must have a [`Handle`] if it is authenticated already, or else a
 /// [`store::Keyring`] to check its signature with.
 pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Result<HttpResponse> {
     let mut request = request.map(Body::http_body_unsync);
+    let mut config = config();
     if request.extensions().get::<Handle>().is_some() {
         // `s3s` rejects every authorization that is not a signature.
         request.headers_mut().remove(AUTHORIZATION);
     } else {
-        access::prepare_signed(&mut request)?;
+        config.unsigned_amz_header_allowlist = access::prepare_signed(&mut request)?;
         payload::withhold(&mut request);
     }
 
@@ -103,39 +98,36 @@ pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Resul
     lenient_headers::hide(&mut request);
     lifecycle::inspect(&mut request).await;
 
-    let response = service.call(framing::in_small_chunks(request)).await;
+    let mut builder = S3ServiceBuilder::new(S3Handlers);
+    builder.set_auth(Authenticator(service.0.clone()));
+    builder.set_access(Authenticator(service.0.clone()));
+    builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    let response = builder.build().call(framing::in_small_chunks(request)).await;
     let response = response.map_err(|_| s3_error!(InternalError, "the response could not be written"))?;
     Ok(early_response::declared_once(add_message(response, is_version_2)))
 }
 
-/// Settings of `s3s`. Without a synchronized clock the dates of signatures cannot be checked: a board that
-/// boots in 1970 would refuse everybody.
-struct Settings {
-    dates_checked: Arc<S3Config>,
-    dates_ignored: Arc<S3Config>,
-}
+/// Returns the settings of `s3s` for a request that arrives now.
+fn config() -> S3Config {
+    let mut config = S3Config::default();
+    config.xml_max_body_size = XML_MAX_BYTES;
+    // Without a synchronized clock, dates cannot be checked: a board that boots in 1970 would refuse everybody.
+    config.presigned_url_max_skew_time_secs = if now().is_certain { SKEW_MAX_S } else { u32::MAX };
 
-impl Default for Settings {
-    fn default() -> Settings {
-        let with_skew = |seconds| {
-            let mut config = S3Config::default();
-            config.xml_max_body_size = XML_MAX_BYTES;
-            config.presigned_url_max_skew_time_secs = seconds;
-            // Forms that reach `s3s` are rejected anyway. These limits keep it from buffering them first.
-            config.post_object_max_file_size = 0;
-            config.form_max_field_size = 1 << 10;
-            config.form_max_fields_size = 8 << 10;
-            config.form_max_parts = 16;
-            Arc::new(config)
-        };
-        Settings { dates_checked: with_skew(SKEW_MAX_S), dates_ignored: with_skew(u32::MAX) }
-    }
-}
+    // Only the disks limit a value, and only its signer the life of a URL. `aws s3 presign` still makes version 2.
+    config.put_object_max_size = None;
+    config.presigned_url_max_expires_secs = u32::MAX;
+    config.enable_sig_v2 = true;
+    // The handlers check the length and the routing of a request as it was sent.
+    config.normalize_content_length = false;
+    config.operation_id_routing = false;
 
-impl S3ConfigProvider for Settings {
-    fn snapshot(&self) -> Arc<S3Config> {
-        if now().is_certain { self.dates_checked.clone() } else { self.dates_ignored.clone() }
-    }
+    // Forms that reach `s3s` are rejected anyway. These limits keep it from buffering them first.
+    config.post_object_max_file_size = 0;
+    config.form_max_field_size = 1 << 10;
+    config.form_max_fields_size = 8 << 10;
+    config.form_max_parts = 16;
+    config
 }
 
 struct S3Handlers;

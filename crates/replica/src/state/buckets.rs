@@ -188,7 +188,8 @@ pub(super) fn read_rules(store: &dyn StateStore, name: &[u8]) -> Result<Option<S
 }
 
 pub(super) fn put_rules(name: &[u8], stored_rules: &StoredRules) -> Write {
-    let record = postcard::to_extend(stored_rules, vec![RULES_FORMAT]).expect("rules always have a form");
+    let record =
+        postcard::serialize_with_flavor(stored_rules, vec![RULES_FORMAT]).expect("rules always have a form");
     Write::Put(bucket_key(name), record)
 }
 

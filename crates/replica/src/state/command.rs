@@ -342,8 +342,8 @@ impl<B: AsRef<[u8]>> Command<B> {
         bytes.clear();
         bytes.push(if self.origin.is_some() { ORIGIN_FORMAT } else { FORMAT });
         let encoded = match &self.origin {
-            Some(origin) => postcard::to_extend(&(self, origin), bytes),
-            None => postcard::to_extend(self, bytes),
+            Some(origin) => postcard::serialize_with_flavor(&(self, origin), bytes),
+            None => postcard::serialize_with_flavor(self, bytes),
         };
         encoded.expect("a command always has a form")
     }

@@ -81,7 +81,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> R
 }
 
 fn encode_as(format: u8, record: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(record, vec![format]).expect("plain records always have a form")
+    postcard::serialize_with_flavor(record, vec![format]).expect("plain records always have a form")
 }
 
 fn decode_as<T: DeserializeOwned>(format: u8, bytes: &[u8], what: &'static str) -> Result<T, Malformed> {

@@ -38,7 +38,7 @@ pub enum Outcome {
 impl Outcome {
     /// Encodes the outcome as the state stores it and as nodes send it to each other.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("an outcome always has a form")
+        postcard::to_vec(self).expect("an outcome always has a form")
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Outcome, Malformed> {

@@ -263,9 +263,9 @@ impl<B: AsRef<[u8]>> Record<B> {
             (Some(_), 0) => OBJECT_FORMAT,
             (Some(_), _) => TRANSACTION_FORMAT,
         });
-        let mut bytes = postcard::to_extend(self, bytes).expect("a record always has a form");
+        let mut bytes = postcard::serialize_with_flavor(self, bytes).expect("a record always has a form");
         if let Some(metadata) = &self.metadata {
-            bytes = postcard::to_extend(metadata, bytes).expect("a record always has a form");
+            bytes = postcard::serialize_with_flavor(metadata, bytes).expect("a record always has a form");
             if self.ordinal > 0 {
                 bytes.extend(self.ordinal.to_be_bytes());
             }

@@ -134,7 +134,7 @@ impl Session {
     fn encode_into(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         bytes.reserve_exact(RECORD_BYTES);
         bytes.push(RECORD_FORMAT);
-        postcard::to_extend(self, bytes).expect("a session always has a form")
+        postcard::serialize_with_flavor(self, bytes).expect("a session always has a form")
     }
 
     fn decode(bytes: &[u8]) -> Result<Session, Malformed> {

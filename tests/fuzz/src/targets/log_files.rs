@@ -147,7 +147,7 @@ fn with_checksum(entry: &[u8]) -> Option<Vec<u8>> {
     let (version, form) = entry.split_first()?;
     let ((term, index, _), payload) = postcard::take_from_bytes::<(u64, u64, u32)>(form).ok()?;
     let (payload, _) = postcard::take_from_bytes::<PayloadForm>(payload).ok()?;
-    let payload_bytes = postcard::to_allocvec(&payload).ok()?;
+    let payload_bytes = postcard::to_vec(&payload).ok()?;
 
     let payload = match payload {
         PayloadForm::Noop => Payload::Noop,
@@ -156,7 +156,7 @@ fn with_checksum(entry: &[u8]) -> Option<Vec<u8>> {
     };
     let crc = entry_crc(&Entry { id: LogId::new(Term(term), index), payload });
 
-    let mut output = postcard::to_extend(&(term, index, crc), vec![*version]).ok()?;
+    let mut output = postcard::serialize_with_flavor(&(term, index, crc), vec![*version]).ok()?;
     output.extend(payload_bytes);
     Some(output)
 }

@@ -114,12 +114,12 @@ fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
             let shown = [script.below(3) as u8; 32];
             let trust =
                 state::Trust { authorities, shown, voters_wanted: script.byte(), time: script.near(50) };
-            postcard::to_stdvec(&trust).expect("it has a form")
+            postcard::to_vec(&trust).expect("it has a form")
         }
         _ => {
             let id = script.below(4) as u8;
             let kind = script.byte();
-            postcard::to_stdvec(&token(id, kind)).expect("it has a form")
+            postcard::to_vec(&token(id, kind)).expect("it has a form")
         }
     };
 

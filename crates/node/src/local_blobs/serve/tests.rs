@@ -189,7 +189,7 @@ async fn few_full_reads_outlast_their_clients() {
             has_space: true,
         };
 
-        request.send(&chunks).await.unwrap();
+        request.send(None, &chunks).await.unwrap();
         assert_eq!(fixture.checksums_file().exists(), others < ABANDONED_MAX_READS);
     }
 }
