@@ -1,13 +1,13 @@
 //! Errors that only S3 calls have. `crate::errors` has those of the store.
 
 use hyper::StatusCode;
-use s3s::{Body, HttpResponse, S3Error, StdError, s3_error};
+use s3s::{Body, HttpResponse, S3Error, S3ErrorCode, StdError, s3_error};
 
 use crate::errors::with_status;
 
 /// The longest error body that is examined. The XML of an error is shorter.
 const ERROR_MAX_BYTES: usize = 4 << 10;
-/// Messages, by error code, for the errors that `s3s` returns without one.
+/// Messages, by error code, in place of Amazon's general ones, which `s3s` gives to an error without a message.
 const DEFAULT_MESSAGES: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
     ("InvalidRange", "the range is outside the object"),
@@ -29,7 +29,7 @@ const DEFAULT_MESSAGES: [(&str, &str); 11] = [
 const VERSION_2_MISMATCH: &str =
     "the signature of version 2 does not match; set the client to version 4, and then check the secret";
 
-/// Adds a message to an error response that has none, which `aws` and others would show as unknown.
+/// Gives our message to an error response that has none, or only the general one of its code.
 pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpResponse {
     let is_error = response.status().is_client_error() || response.status().is_server_error();
     if !is_error {
@@ -42,18 +42,24 @@ pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpRespon
     response
 }
 
-/// Inserts a message into the XML of an error. Returns `None` if it has a message already, or has no code.
+/// Puts a message into the XML of an error. Returns `None` if it has a better one already, or has no code.
 fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
-    if xml.contains("<Message>") {
-        return None;
-    }
-
     let (before, after) = xml.split_once("</Code>")?;
     let (_, code) = before.split_once("<Code>")?;
-    let meaning = DEFAULT_MESSAGES.iter().find(|(known, _)| *known == code);
     let meaning = match code {
-        "SignatureDoesNotMatch" if is_version_2 => VERSION_2_MISMATCH,
-        _ => meaning.map_or("the request cannot be carried out", |(_, meaning)| meaning),
+        "SignatureDoesNotMatch" if is_version_2 => Some(VERSION_2_MISMATCH),
+        _ => DEFAULT_MESSAGES.iter().find(|(known, _)| *known == code).map(|(_, meaning)| *meaning),
+    };
+
+    let (meaning, after) = match after
+        .strip_prefix("<Message>")
+        .and_then(|rest| rest.split_once("</Message>"))
+    {
+        Some((message, after)) => {
+            let general = S3ErrorCode::from_bytes(code.as_bytes())?.default_message()?;
+            (meaning.filter(|_| message.replace("&apos;", "'").replace("&quot;", "\"") == general)?, after)
+        }
+        None => (meaning.unwrap_or("the request cannot be carried out"), after),
     };
     Some(format!("{before}</Code><Message>{meaning}</Message>{after}"))
 }
@@ -107,10 +113,14 @@ mod tests {
             String::from_utf8(response.into_body().bytes().unwrap().to_vec()).unwrap()
         };
 
+        for (code, meaning) in DEFAULT_MESSAGES {
+            let xml = text(S3Error::new(S3ErrorCode::from_bytes(code.as_bytes()).unwrap()));
+            assert!(xml.contains(meaning), "{xml}");
+        }
         let wrong = text(s3_error!(SignatureDoesNotMatch));
         assert!(wrong.contains("<Code>SignatureDoesNotMatch</Code><Message>the secret is wrong"), "{wrong}");
         assert!(wrong.ends_with("</Message></Error>"), "{wrong}");
-        let unknown = text(s3_error!(InvalidPolicyDocument));
+        let unknown = text(S3Error::new(S3ErrorCode::Custom("Strange".into())));
         assert!(unknown.contains("<Message>the request cannot"), "{unknown}");
         let own = text(s3_error!(InvalidRange, "the object has no part 7"));
         assert!(own.contains("<Message>the object has no part 7</Message></Error>"), "{own}");
