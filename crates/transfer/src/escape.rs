@@ -4,6 +4,8 @@
 //! `\xNN`. [`unescape`] reverses this, and so does `printf '%b'`. More characters are harmful on a terminal
 //! than in a file or a pipe.
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+
 /// The zero-width non-joiner and joiner, which control how letters or emoji combine, as in Persian and in the
 /// emoji of a family.
 const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
@@ -83,11 +85,13 @@ fn is_visible(before: Option<char>, c: char) -> bool {
     if c.is_ascii() {
         return !c.is_ascii_control();
     }
-    match before {
-        Some(before) if JOINERS.contains(&c) => !before.is_ascii(),
-        // `escape_debug` leaves printable characters alone, but escapes an accent that comes first.
-        Some(_) => format!("a{c}").escape_debug().count() == 2,
-        None => c.escape_debug().count() == 1,
+    if JOINERS.contains(&c) {
+        return before.is_some_and(|before| !before.is_ascii());
+    }
+    match c.general_category_group() {
+        GeneralCategoryGroup::Other | GeneralCategoryGroup::Separator => false,
+        GeneralCategoryGroup::Mark => before.is_some(),
+        _ => true,
     }
 }
 
