@@ -30,7 +30,7 @@ const FROM_PYPI: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-refl
 /// The S3 packages of the AWS SDK for JavaScript.
 pub const FROM_NPM: [&str; 3] = [
     "@aws-sdk/client-s3@3.1203.0",
-    "@aws-sdk/s3-presigned-post@3.1203.0",
+    "@aws-sdk/s3-presigned-post@3.1197.0",
     "@aws-sdk/s3-request-presigner@3.1203.0",
 ];
 
