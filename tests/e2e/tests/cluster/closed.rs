@@ -597,6 +597,9 @@ async fn login_on_a_full_disk_spends_no_token() {
     fs::create_dir_all(home.path().join(".config/rusty-kv/logins")).unwrap();
     let login = || client(home.path(), &["--addr", &boards.nodes[0].address(), "login", &token]);
     home.fill();
+    // Large writes leave a few blocks.
+    let crumbs = (0..u32::MAX).map(|number| home.path().join(number.to_string()));
+    crumbs.map_while(|crumb| fs::write(crumb, "x").ok()).for_each(drop);
     assert!(expect_exit(&login(), 7).contains("No space left"));
     home.free_up();
     expect_exit(&login(), 0);
