@@ -4,13 +4,19 @@
 //! for all bytes that were handed to the card before it. Bytes that stay in the page cache delay nobody.
 //!
 //! Invariants:
-//! - The running syncs cover at most [`SYNCING_MAX_BYTES`] together, unless one runs alone.
+//! - The running syncs cover at most [`SYNCING_MAX_BYTES`] together, unless one runs alone. After a picture, none
+//!   begins beyond the lower [`BESIDE_PICTURES_MAX_BYTES`].
 //! - They begin in the order of their arrival, so none waits for more than the unsynced bytes of the others.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// The bytes that large uploads may have on their way to the card: a fifth of a second on one of class A1.
-const SYNCING_MAX_BYTES: u64 = 4 << 20;
+/// The bytes that large uploads may have on their way to the card. Syncs that run together share the commits of the
+/// file system's journal, so a lower limit costs a tenth of their rate.
+const SYNCING_MAX_BYTES: u64 = 16 << 20;
+/// That limit while pictures arrive: a fifth of a second on a card of class A1.
+const BESIDE_PICTURES_MAX_BYTES: u64 = 4 << 20;
+/// For how many bytes of large uploads the lower limit holds after a picture: ten seconds on such a card.
+const AFTER_PICTURE_BYTES: u64 = 200 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct SyncQueue {
@@ -24,6 +30,15 @@ struct State {
     arrived: u64,
     begun: u64,
     syncing_bytes: u64,
+    /// For how many more bytes the lower limit holds.
+    restricted_bytes: u64,
+}
+
+impl State {
+    fn has_room_for(&self, bytes: u64) -> bool {
+        let max_bytes = if self.restricted_bytes > 0 { BESIDE_PICTURES_MAX_BYTES } else { SYNCING_MAX_BYTES };
+        self.syncing_bytes == 0 || self.syncing_bytes + bytes <= max_bytes
+    }
 }
 
 /// The right to sync, until this is dropped.
@@ -33,19 +48,22 @@ pub(super) struct Turn<'a> {
 }
 
 impl SyncQueue {
+    /// Lowers the limit for a while, because a picture is about to be synced. It takes no turn itself.
+    pub fn make_way(&self) {
+        self.lock().restricted_bytes = AFTER_PICTURE_BYTES;
+    }
+
     /// Blocks until a sync of so many bytes may begin.
     pub fn wait_for_turn(&self, bytes: u64) -> Turn<'_> {
         let mut state = self.lock();
         let position = state.arrived;
         state.arrived += 1;
 
-        let must_wait = |state: &mut State| {
-            state.begun < position
-                || state.syncing_bytes > 0 && state.syncing_bytes + bytes > SYNCING_MAX_BYTES
-        };
+        let must_wait = |state: &mut State| state.begun < position || !state.has_room_for(bytes);
         let mut state = self.changed.wait_while(state, must_wait).unwrap_or_else(PoisonError::into_inner);
         state.begun += 1;
         state.syncing_bytes += bytes;
+        state.restricted_bytes = state.restricted_bytes.saturating_sub(bytes);
         self.changed.notify_all();
         Turn { queue: self, bytes }
     }
@@ -93,5 +111,20 @@ mod tests {
             assert_eq!(queue.waiting(), 3);
         });
         assert_eq!(*order.lock().unwrap(), sizes);
+    }
+
+    #[test]
+    fn a_picture_lowers_the_limit_for_a_while() {
+        let queue = SyncQueue::default();
+        let has_room_beside_one = || {
+            let _running = queue.wait_for_turn(BESIDE_PICTURES_MAX_BYTES);
+            queue.lock().has_room_for(1)
+        };
+
+        assert!(has_room_beside_one());
+        queue.make_way();
+        assert!(!has_room_beside_one());
+        drop(queue.wait_for_turn(AFTER_PICTURE_BYTES));
+        assert!(has_room_beside_one());
     }
 }

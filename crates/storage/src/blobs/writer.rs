@@ -255,8 +255,15 @@ impl BlobWriter {
     /// memory, so the next sync succeeds although the bytes are not on the disk.
     fn sync(&mut self) -> Result<(), Error> {
         let previous_state = std::mem::replace(&mut self.state, WriterState::Failed);
-        let is_large_upload = self.claim.is_none() && self.len >= LARGE_UPLOAD_MIN_BYTES;
-        let _turn = is_large_upload.then(|| self.store.sync_queue.wait_for_turn(self.unsynced_bytes));
+        let queue = &self.store.sync_queue;
+        let _turn = match self.claim {
+            Some(_) => None,
+            None if self.len >= LARGE_UPLOAD_MIN_BYTES => Some(queue.wait_for_turn(self.unsynced_bytes)),
+            None => {
+                queue.make_way();
+                None
+            }
+        };
         self.file.sync_data().map_err(Error::io("cannot sync", &self.temp_path))?;
         self.state = previous_state;
         self.unsynced_bytes = 0;
