@@ -188,9 +188,7 @@ pub(super) fn read_rules(store: &dyn StateStore, name: &[u8]) -> Result<Option<S
 }
 
 pub(super) fn put_rules(name: &[u8], stored_rules: &StoredRules) -> Write {
-    let record =
-        postcard::serialize_with_flavor(stored_rules, vec![RULES_FORMAT]).expect("rules always have a form");
-    Write::Put(bucket_key(name), record)
+    Write::Put(bucket_key(name), super::formats::encode_as(RULES_FORMAT, stored_rules))
 }
 
 impl ApplyBatch<'_> {

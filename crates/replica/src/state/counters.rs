@@ -48,7 +48,7 @@ impl Counters {
 
     pub fn encode(&self) -> Vec<u8> {
         let format = if self.has_objects { OBJECTS_FORMAT } else { FORMAT };
-        postcard::serialize_with_flavor(self, vec![format]).expect("a tally always has a form")
+        super::formats::encode_as(format, self)
     }
 
     fn decode(bytes: &[u8]) -> Result<Counters, Malformed> {

@@ -80,7 +80,8 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> R
     decode_as(FIRST_FORMAT, bytes, what)
 }
 
-fn encode_as(format: u8, record: &impl Serialize) -> Vec<u8> {
+/// Encodes a record after this format byte.
+pub(super) fn encode_as(format: u8, record: &impl Serialize) -> Vec<u8> {
     postcard::serialize_with_flavor(record, vec![format]).expect("plain records always have a form")
 }
 

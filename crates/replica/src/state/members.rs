@@ -68,7 +68,7 @@ fn will_be_removed(store: &dyn StateStore, pending: &[Write], id: NodeId) -> Res
 
 fn encode(index: Index, membership: &Membership) -> Vec<u8> {
     let record = Record { index, membership: membership.into() };
-    postcard::serialize_with_flavor(&record, vec![FORMAT]).expect("a membership always has a form")
+    super::formats::encode_as(FORMAT, &record)
 }
 
 fn decode(bytes: &[u8]) -> Result<(Index, Membership), Malformed> {
