@@ -16,7 +16,7 @@ use proto::{
 };
 use raft::NodeId;
 use replica::state::{self, BlobRef};
-use storage::{BlobHash, Blobs, SpaceMonitor, StagedBlob};
+use storage::{BlobHash, SpaceMonitor, StagedBlob};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::{Instant, timeout},
@@ -24,7 +24,10 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    Member, Node, local_blobs::push_links::PushLink, net::traffic::Incoming, peers::dial_links,
+    Member, Node,
+    local_blobs::{is_stored, push_links::PushLink},
+    net::traffic::Incoming,
+    peers::dial_links,
     requests::read_barrier,
 };
 
@@ -146,11 +149,6 @@ pub async fn is_here(node: &Arc<Node>, blob: BlobRef) -> bool {
 pub async fn is_unreferenced(node: &Node, blob: BlobRef) -> bool {
     let state = node.state.get();
     matches!(spawn_blocking(move || state::refers_to(&*state, &blob.hash)).await, Ok(Ok(false)))
-}
-
-/// Whether the blob is durable on this disk, as far as is known without reading it.
-pub fn is_stored(blobs: &Blobs, blob: &BlobRef) -> bool {
-    matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
 /// Fetches the blob for [`commit`]. Returns `None` if it is durable here already, or nothing refers to it any more.

@@ -31,12 +31,12 @@ use tokio::{
 
 use super::{
     batches::{Batches, Demand},
-    fetch::{commit, fetch_staged, is_stored},
+    fetch::{commit, fetch_staged},
     removals::RemovalWatcher,
 };
 use crate::{
     Node,
-    local_blobs::{downlink::FETCHES_MAX, inventory::Inventory},
+    local_blobs::{downlink::FETCHES_MAX, inventory::Inventory, is_stored},
     tasks::run_blocking,
 };
 

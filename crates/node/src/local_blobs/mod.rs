@@ -42,7 +42,7 @@ use self::{
 use crate::events;
 
 pub use reader::VerifyingReader;
-pub use serve::{on_disk, report_damage, serve, serve_if_stored};
+pub use serve::{is_stored, on_disk, report_damage, serve, serve_if_stored};
 pub use writer::{BlobWriteError, BlobWriter};
 
 /// Largest chunk on the wire and in a queue.

@@ -22,7 +22,7 @@ use std::{
 
 use bytes::Bytes;
 use replica::state::BlobRef;
-use storage::{BlobHash, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
+use storage::{BlobHash, Blobs, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::{
@@ -94,11 +94,8 @@ pub async fn serve_if_stored(
     has_space: bool,
 ) -> Option<mpsc::Receiver<Result<Bytes, Error>>> {
     let request = RangeRequest { local_blobs, hash: BlobHash(blob.hash), range, has_space };
-    let open_if_stored = move || {
-        let is_stored =
-            matches!(request.local_blobs.files.has(&request.hash), Ok(Some(size)) if size == blob.size);
-        is_stored.then(|| (request.open(), request))
-    };
+    let open_if_stored =
+        move || is_stored(&request.local_blobs.files, &blob).then(|| (request.open(), request));
     let (opened, request) = spawn_blocking(open_if_stored).await.ok()??;
 
     if let Ok(OpenedBlob::Verified(verified)) = opened {
@@ -107,6 +104,11 @@ pub async fn serve_if_stored(
         return Some(queue);
     }
     Some(spawn_sender(request, Some(opened)))
+}
+
+/// Whether the blob is durable on this disk, as far as is known without reading it.
+pub fn is_stored(blobs: &Blobs, blob: &BlobRef) -> bool {
+    matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
 /// Starts the task that sends the chunks. It opens the blob, unless that was tried already.
