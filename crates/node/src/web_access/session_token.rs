@@ -86,7 +86,7 @@ impl SessionToken {
         (left_s <= SESSION_S - RENEW_AFTER_S).then(|| SessionToken::session(key, self.login, now_s))
     }
 
-    /// Returns the record that ends this session at all nodes; `None` if the session has no login id.
+    /// Returns the record that ends the token's login at all nodes; `None` if it has no login id.
     pub fn logout(&self) -> Option<Logout> {
         self.login.map(|login| Logout { login, until_s: self.until_s, at_s: None })
     }
