@@ -84,7 +84,7 @@ jobs:
         uses: actions/cache/restore@v5
         with:
           # This file names the compiler. Cargo does not notice changes to the C++ wrapper.
-          key: cargo-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'crates/xtask/compiler/*', '.github/workflows/xtask.yml') }}
+          key: cargo-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'crates/dev/xtask/compiler/*', '.github/workflows/xtask.yml') }}
           path: |
             /usr/local/cargo/registry
             target/debug

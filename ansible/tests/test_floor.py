@@ -92,7 +92,7 @@ class Floor(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_floor_is_that_of_the_programs(self):
-        source = (COLLECTION.parent / "crates/rules/src/floor.rs").read_text()
+        source = (COLLECTION.parent / "crates/shared/rules/src/floor.rs").read_text()
         self.assertEqual(re.findall(r"const LEVEL: u32 = (\d+);", source), [str(node_info.FLOOR)])
 
     def test_level_is_read_from_the_status(self):

@@ -135,7 +135,7 @@ SOCKET = "/run/rusty-kv/control.sock"
 CONFIG = "/etc/rusty-kv"
 DATA = "/var/lib/rusty-kv"
 PROTOCOL = "rusty-kv-protocol-"
-# The lowest feature level that nodes of this version work with, as in crates/rules/src/floor.rs.
+# The lowest feature level that nodes of this version work with, as in crates/shared/rules/src/floor.rs.
 FLOOR = 11
 
 

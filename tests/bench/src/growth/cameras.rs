@@ -18,7 +18,7 @@ pub const WRITERS: usize = 32;
 /// 2023-01-01. The pictures must be from the past, because the picture index ignores times in the future.
 const FIRST_PICTURE_UNIX_S: u64 = 1_672_531_200;
 const SMALL_JPEG: &[u8] =
-    include_bytes!("../../../../crates/thumbnails/tests/thumbnails/samples/restarts.jpg");
+    include_bytes!("../../../../crates/daemon/thumbnails/tests/thumbnails/samples/restarts.jpg");
 /// 1400 x 655 pixels, 150 KB.
 const LARGE_JPEG: &[u8] = include_bytes!("../../../../docs/images/page.jpg");
 const COMMENT_MARKER: [u8; 2] = [0xff, 0xfe];

@@ -99,7 +99,7 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 12] = [
     ("CRC", "crc_fast"),
     ("SHA", "crc_fast"),
     ("SHA", "aarch64_sha2"),
-    // crates/xtask/compiler/crc32c.cc
+    // crates/dev/xtask/compiler/crc32c.cc
     ("CRC", "ExtendWithInstruction"),
     // Both compilers call functions for atomic operations that first check the processor.
     ("LSE", "__aarch64_"),

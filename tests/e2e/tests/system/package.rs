@@ -59,7 +59,7 @@ fn names_of_faults() -> Vec<String> {
         variants.chain(words).map(String::from).collect()
     };
 
-    let names = ["raft/src/planted.rs", "node/src/planted.rs"].map(names_in).concat();
+    let names = ["consensus/raft/src/planted.rs", "daemon/node/src/planted.rs"].map(names_in).concat();
     for known in ["VoteBeforeSync", "Canary", "LocalReads", "local-reads"] {
         assert!(names.iter().any(|name| name == known), "{known} is missed among {names:?}");
     }

@@ -1,0 +1,49 @@
+//! `mirror`: keeps copying new files to another site. We decide what to send, and rclone sends it.
+//!
+//! The top layer is the commands: [`election`] runs a mirror, and `adopt`, `check` and `list` are
+//! subcommands. They may use every layer. [`copy`] decides what to send and what counts as proof. Below it,
+//! [`remote`] stores, looks up and reads files, and hides the two ways to drive rclone. [`machine`] is at the bottom.
+//! No import runs upward, which `crates/dev/xtask/tests/architecture.rs` checks.
+
+mod adopt;
+mod args;
+mod check;
+mod copy;
+mod election;
+mod list;
+mod machine;
+mod open;
+mod remote;
+
+use serde_json::json;
+
+pub use self::args::{Mirror, MirrorCommand};
+use self::{copy::audit::Audit, open::with_mirror};
+use crate::{connect::connect, exit::Exit, settings::Settings, terminal::console::Console};
+use client::Error;
+pub use copy::bucket::has_files;
+pub use list::unmatched_prefix;
+
+/// Runs a subcommand, or the mirror itself if none is given.
+pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match &args.command {
+        None => election::run(args, settings, console).await,
+        Some(MirrorCommand::List) => list::run(&connect(settings).await?, console).await,
+        Some(MirrorCommand::Check(args)) => {
+            let command = async |audit: Audit<'_>, stored| check::run(args, audit, stored, console).await;
+            with_mirror(&args.name, args.to.as_ref(), settings, console, command).await
+        }
+        Some(MirrorCommand::Adopt(args)) => {
+            let command = async |audit: Audit<'_>, stored| adopt::run(args, audit, stored, console).await;
+            with_mirror(&args.name, args.to.as_ref(), settings, console, command).await
+        }
+        Some(MirrorCommand::Remove { name }) => {
+            if !connect(settings).await?.remove_mirror(name).await? {
+                return Ok(open::no_such_mirror(name, console));
+            }
+            console.json(&json!({"result": "done", "name": name}))?;
+            console.message(&format!("removed the mirror {name}; its files stay at the remote"));
+            Ok(Exit::Done)
+        }
+    }
+}
