@@ -1,6 +1,6 @@
 //! An ideal store on one card. Tests give it the same history as the real store, and compare how much stays.
 //!
-//! It shares no code with `node::retention`. It stores each content once, needs no space for records, frees deleted
+//! It shares no code with `node::space::retention`. It stores each content once, needs no space for records, frees deleted
 //! bytes at once, and never deletes ahead of need. When less than the low mark and the margin is free, it takes:
 //!
 //! 1. versions in a trash that were live for under an hour, and are neither the earliest nor the newest of their key;

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use node::{Member, Node, clock, peers::StatusPoller, requests::write, status};
+use node::{Member, Node, clock, engine::requests::write, monitoring::status, peers::StatusPoller};
 use raft::{Index, NodeId, RoleName};
 use replica::{Command, Operation};
 use rules::health::{Condition, thresholds::SILENT};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::live_state::alerts::AlertSummary;
+use node::monitoring::alerts::AlertSummary;
 use proto::v1 as wire;
 use raft::NodeId;
 use replica::state::{CAMERA_BUCKET, Incident};

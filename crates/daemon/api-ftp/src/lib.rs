@@ -48,8 +48,8 @@ use std::{future::pending, net::SocketAddr, sync::Arc};
 
 use node::{
     Node,
+    cluster::settings::own_use_of,
     net::{self, ConnectionLimits},
-    settings::own_use_of,
 };
 use tokio::{net::TcpListener, sync::oneshot, task::JoinSet};
 

@@ -4,7 +4,9 @@ use std::{io, sync::Arc, time::Duration};
 
 use alerts::Monitor;
 use node::{
-    Node, net::socket::PING_TIMEOUT, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES,
+    Node,
+    net::socket::PING_TIMEOUT,
+    peers::{PEER_MESSAGE_MAX_BYTES, service::RaftService},
     startup::ServiceState,
 };
 use proto::v1::{

@@ -8,7 +8,7 @@
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::events;
+use crate::monitoring::events;
 
 /// From now on, a panic is logged and then ends the process.
 pub fn abort_on_panic() {

@@ -16,33 +16,32 @@ use storage::{Blobs, SpaceReport, StateStore};
 use tokio::sync::watch;
 
 use crate::{
-    address_book::AddressBook,
-    convert::{Identity, PROTOCOL_VERSION},
-    counters::Counters,
-    disk::Disk,
-    engine::Engine,
-    expiry_clock::timekeeper::Timekeeper,
-    fatal::FatalErrors,
-    hardware::Hardware,
-    live_state::{
-        active_state::ActiveState,
-        alerts::Alerts,
-        damage::Damage,
-        last_backup::LastBackup,
-        last_used::PendingUses,
-        leader_contact::{LastAppend, LeaderContact},
-        relay::Relay,
+    access::{
+        recent_uses::PendingUses,
+        security::{custom_certificate::CertificateStore, revocations::Revocations, tls::Tls},
+    },
+    blobs::local::LocalBlobs,
+    cluster::{
+        live_settings::{LiveSettings, ftp_listener},
         removal::Removal,
-        settings::{LiveSettings, ftp_listener},
-        shutdown::Shutdown,
         starts::Starts,
         unformed::FormationState,
-        uploads::Uploads,
     },
-    local_blobs::LocalBlobs,
-    security::{custom_certificate::CertificateStore, revocations::Revocations, tls::Tls},
-    thumbnail_cache::ThumbnailCache,
-    watch::ChangeHistory,
+    convert::{Identity, PROTOCOL_VERSION},
+    data::{
+        expiry_clock::timekeeper::Timekeeper, last_backup::LastBackup, uploads::Uploads, watch::ChangeHistory,
+    },
+    engine::{Engine, active_state::ActiveState},
+    fatal::FatalErrors,
+    monitoring::{alerts::Alerts, counters::Counters, hardware::Hardware},
+    peers::{
+        address_book::AddressBook,
+        leader_contact::{LastAppend, LeaderContact},
+        relay::Relay,
+    },
+    repair::damage::Damage,
+    shutdown::Shutdown,
+    space::{disk::Disk, thumbnail_cache::ThumbnailCache},
 };
 
 /// Version shown to people and peers.

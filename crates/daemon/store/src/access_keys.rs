@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use node::{
+    access::web::session_token::new_login,
     clock::now,
-    requests::{blocking, fate_unknown, patient_read_barrier},
-    web_access::session_token::new_login,
+    engine::requests::{blocking, fate_unknown, patient_read_barrier},
 };
 use replica::{
     Operation, WallTime, levels,

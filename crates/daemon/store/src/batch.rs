@@ -2,7 +2,7 @@
 //!
 //! Those calls bypass `Handle`: they check the permissions, and submit the commands to the engine themselves.
 
-use node::{Node, security::caller::Caller};
+use node::{Node, access::security::caller::Caller};
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{Meta, Outcome, bucket_of},
@@ -57,7 +57,7 @@ pub fn with_origin(caller: &Caller, key: &[u8], at: WallTime, command: Command) 
         // Only a change of a bucket's rules asks for an admin.
         is_admin: false,
         at,
-        media: node::media::of_operation(&command.operation),
+        media: node::data::media::of_operation(&command.operation),
     });
     Command { origin, ..command }
 }

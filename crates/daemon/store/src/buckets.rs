@@ -2,7 +2,7 @@
 
 use node::{
     clock::now,
-    objects::{KEPT_BUCKET, bucket_name::check_bucket_name},
+    data::objects::{KEPT_BUCKET, bucket_name::check_bucket_name},
 };
 use replica::{
     Operation,

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Instant};
 
 use node::{
     Node,
-    security::caller::{Caller, ProvenIdentity},
+    access::security::caller::{Caller, ProvenIdentity},
 };
 use proto::v1::{ErrorDetail, Reason};
 use replica::state::{self, CAMERA_BUCKET};

@@ -4,7 +4,7 @@
 //! Because of that key, only administrators change cameras. Whoever may read a camera's folder sees the
 //! camera listed.
 
-use node::{clock::now, requests::fate_unknown};
+use node::{clock::now, engine::requests::fate_unknown};
 use replica::{
     Operation,
     state::{

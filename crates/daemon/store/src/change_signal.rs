@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use node::{Node, error::not_executed, watch::Watcher};
+use node::{Node, data::watch::Watcher, error::not_executed};
 use proto::v1::Reason;
 use raft::Index;
 use tokio::time::sleep;

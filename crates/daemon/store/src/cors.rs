@@ -1,6 +1,6 @@
 //! The CORS rules of buckets. Every stored rule is valid, and its text can be sent in a header.
 
-use node::{error::rejected, requests::blocking};
+use node::{engine::requests::blocking, error::rejected};
 use proto::v1::Reason;
 use replica::state::{self, BucketChange, CORS_MAX_BYTES, CorsRule, cors_fits};
 

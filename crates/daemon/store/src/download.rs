@@ -8,8 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use node::{
+    data::objects::{OutgoingValue, is_lost, outgoing},
     error::not_executed,
-    objects::{OutgoingValue, is_lost, outgoing},
 };
 use proto::v1::Reason;
 use replica::Value;

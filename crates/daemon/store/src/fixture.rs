@@ -1,8 +1,8 @@
 //! An in-memory state for unit tests, here and in the protocols.
 
 use node::{
-    media::{self, StoredValue},
-    security::caller::{Caller, ProvenIdentity},
+    access::security::caller::{Caller, ProvenIdentity},
+    data::media::{self, StoredValue},
 };
 use raft::{Entry, LogId, Payload, Term};
 use replica::{

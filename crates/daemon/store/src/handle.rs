@@ -12,12 +12,15 @@ use std::{
 };
 
 use node::{
-    Node, clock,
-    media::{self, StoredValue},
-    membership::features::require_level,
-    objects::{self, ConfirmedBlob, Proposal},
-    requests::{blocking, member, not_leader, patient_read_barrier, read_barrier},
-    security::caller::Caller,
+    Node,
+    access::security::caller::Caller,
+    clock,
+    cluster::membership::features::require_level,
+    data::{
+        media::{self, StoredValue},
+        objects::{self, ConfirmedBlob, Proposal},
+    },
+    engine::requests::{blocking, member, not_leader, patient_read_barrier, read_barrier},
 };
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value,

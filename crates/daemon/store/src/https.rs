@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::{requests::read_barrier, web_access::authority};
+use node::{access::web::authority, engine::requests::read_barrier};
 use tokio::time::timeout;
 
 use crate::{error::Result, handle::Handle};

@@ -69,10 +69,10 @@ pub use download::Download;
 pub use error::{Error, Result, optional, visible};
 pub use folders::{FolderEntry, FolderIter};
 pub use handle::{Handle, Store};
-pub use node::objects::bucket_name::check_bucket_name;
+pub use node::data::objects::bucket_name::check_bucket_name;
 pub use node::{
     clock::now,
-    objects::{KEPT, KEPT_BUCKET},
+    data::objects::{KEPT, KEPT_BUCKET},
 };
 pub use principal::{Access, Principal};
 pub use read::Object;

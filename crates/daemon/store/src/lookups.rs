@@ -16,8 +16,8 @@ use std::{
 
 use node::{
     Error, Node,
+    engine::requests::read_barrier,
     error::{stopping, unreadable},
-    requests::read_barrier,
 };
 use replica::{
     Key,

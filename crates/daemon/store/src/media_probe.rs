@@ -1,15 +1,15 @@
 //! Reads from an arriving file when it was taken, and which format it has.
 //!
-//! The findings are stored in internal headers, which no client sees. [`node::media`] classifies the file by
+//! The findings are stored in internal headers, which no client sees. [`node::data::media`] classifies the file by
 //! them.
 
 use std::sync::Arc;
 
-pub use node::media::{is_plausible, mtime_ns, with_mtime};
+pub use node::data::media::{is_plausible, mtime_ns, with_mtime};
 use node::{
     Node,
-    media::{RECORDING_TIME, SIGNATURE, SIGNATURE_BYTES, StoredValue, VIDEO_TIME},
-    requests::blocking,
+    data::media::{RECORDING_TIME, SIGNATURE, SIGNATURE_BYTES, StoredValue, VIDEO_TIME},
+    engine::requests::blocking,
 };
 pub(crate) use replica::state::EXIF_TIME;
 use replica::{Key, Metadata, Value};

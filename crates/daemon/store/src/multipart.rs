@@ -3,10 +3,10 @@
 //! A principal that may only add keys can use them, but cannot complete one over an existing key.
 
 use node::{
+    access::web::authority::upload_secret,
     clock::now,
-    objects::{IncomingValue, outgoing_blobs},
-    retention::Admission,
-    web_access::authority::upload_secret,
+    data::objects::{IncomingValue, outgoing_blobs},
+    space::retention::Admission,
 };
 use replica::{
     Condition, Etag, Key, Metadata, Operation, Value,

@@ -12,8 +12,8 @@
 
 use node::{
     clock::now,
-    media::{credible_mtime_ms, is_plausible, mtime_ns},
-    retention::has_headroom_for,
+    data::media::{credible_mtime_ms, is_plausible, mtime_ns},
+    space::retention::has_headroom_for,
 };
 use replica::{
     Key, Metadata, WallTime,
@@ -139,7 +139,7 @@ fn earliest_ms(stored: &Metadata, now: WallTime) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use node::media::with_mtime;
+    use node::data::media::with_mtime;
     use replica::{
         Condition, Operation, Value,
         state::{AccessRole, BucketChange, BucketRules},

@@ -1,6 +1,6 @@
 //! Who makes a request, and what they may do.
 
-use node::security::caller::{Caller, ProvenIdentity};
+use node::access::security::caller::{Caller, ProvenIdentity};
 use replica::{
     Actor,
     state::{AccessKey, AccessRole},

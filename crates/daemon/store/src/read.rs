@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::{requests::member, retention::expiry_time, watch::ChangeHistory};
+use node::{data::watch::ChangeHistory, engine::requests::member, space::retention::expiry_time};
 use replica::{
     Key, Value,
     state::{self, BucketRules, Head, PARTS_MAX, Record},

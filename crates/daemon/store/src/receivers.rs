@@ -1,6 +1,6 @@
 //! The receivers of notifications. Their URLs may contain secrets, so only administrators see or change them.
 
-use node::requests::fate_unknown;
+use node::engine::requests::fate_unknown;
 use replica::{
     Operation,
     state::{self, NotifyChange, Receiver, ReceiverSettings},

@@ -8,7 +8,7 @@
 //!   people's entries are *withheld*: a file may have been deleted or moved in order to hide it from them.
 //! - Only an admin may purge entries, or shorten the time for which a trash keeps them.
 
-use node::{auth::LOCAL_ID_MAX, media, retention::Admission};
+use node::{access::auth::LOCAL_ID_MAX, data::media, space::retention::Admission};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime,
@@ -346,7 +346,7 @@ impl Handle {
         let mut tasks = JoinSet::new();
         for (position, entry) in entries.into_iter().enumerate() {
             let handle = self.clone();
-            tasks.spawn(node::security::current_login::inherit(async move {
+            tasks.spawn(node::access::security::current_login::inherit(async move {
                 match entry {
                     Ok((entry, value)) => (position, handle.restore_entry(entry, value, overwrite).await),
                     Err(failure) => (position, Ok(failure)),

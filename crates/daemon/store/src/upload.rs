@@ -9,8 +9,8 @@ use bytes::Bytes;
 use node::{
     Node,
     blobs::BlobProgress,
-    objects::{IncomingValue, ReceivedValue},
-    retention::Admission,
+    data::objects::{IncomingValue, ReceivedValue},
+    space::retention::Admission,
 };
 use replica::{
     Key, Operation,

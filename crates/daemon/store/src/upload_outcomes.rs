@@ -16,8 +16,8 @@ use std::{
 use node::{
     Node,
     blobs::BlobProgress,
+    data::uploads::outcomes::{Failure, Step, StepEnd, StepId},
     error::Kind,
-    live_state::uploads::outcomes::{Failure, Step, StepEnd, StepId},
 };
 use proto::v1::Reason;
 use replica::{Key, state::AccessRole};

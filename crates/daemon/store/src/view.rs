@@ -2,7 +2,7 @@
 //!
 //! A view is not a snapshot: a later lookup may see later writes.
 
-use node::media::StoredValue;
+use node::data::media::StoredValue;
 use raft::Index;
 use replica::{
     Key,

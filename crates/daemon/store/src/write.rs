@@ -6,8 +6,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use node::{
-    Node, clock::now, error::rejected, media, membership::features::usable_level, objects,
-    retention::Admission,
+    Node,
+    clock::now,
+    cluster::membership::features::usable_level,
+    data::{media, objects},
+    error::rejected,
+    space::retention::Admission,
 };
 use proto::v1::Reason;
 use raft::Index;

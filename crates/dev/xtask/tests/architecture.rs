@@ -159,9 +159,11 @@ fn modules_have_no_import_cycles() {
 
 #[test]
 fn large_modules_have_no_import_cycles() {
-    for folder in
-        ["crates/daemon/api-http/src/s3", "crates/daemon/node/src/auth", "crates/daemon/node/src/retention"]
-    {
+    for folder in [
+        "crates/daemon/api-http/src/s3",
+        "crates/daemon/node/src/access/auth",
+        "crates/daemon/node/src/space/retention",
+    ] {
         let cycles = imports::cycles_below(&root().join(folder));
         assert!(cycles.is_empty(), "{folder}:\n{}", cycles.join("\n"));
     }

@@ -2,7 +2,7 @@
 //! has only a token, and from the node that answers.
 
 use client::{Login, Logins};
-use node::security::credentials::NodeCredentials;
+use node::access::security::credentials::NodeCredentials;
 use prost::Message as _;
 use proto::v1 as wire;
 use raft::NodeId;
@@ -87,7 +87,7 @@ fn check_response(response: wire::AdmitResponse) {
     let pinned = trust::hash_of(pki::AUTHORITY);
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
     if let Ok((credentials, _)) =
-        node::security::credentials::admitted(response.clone(), NodeId(pki::NODE_ID), pinned, &key)
+        node::access::security::credentials::admitted(response.clone(), NodeId(pki::NODE_ID), pinned, &key)
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
@@ -116,7 +116,9 @@ fn check_response(response: wire::AdmitResponse) {
 
 fn check_renewal(certificate: wire::Certificate) {
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
-    if let Ok(credentials) = node::security::credentials::credentials_of(certificate, &key, pki::CLUSTER) {
+    if let Ok(credentials) =
+        node::access::security::credentials::credentials_of(certificate, &key, pki::CLUSTER)
+    {
         install(&credentials);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::cell::OnceCell;
 
-use node::security::credentials::{FounderKeys, NodeCredentials};
+use node::access::security::credentials::{FounderKeys, NodeCredentials};
 use trust::{Credentials, Principal};
 
 use crate::{der, pki, scratch::Scratch, script::Script};

@@ -1,6 +1,6 @@
 //! When each login and access key was last used (level 7). A record exists only while its credential does.
 //!
-//! The leader decides how often a use is written; see `node::auth::last_used`.
+//! The leader decides how often a use is written; see `node::access::auth::last_used`.
 
 use serde::{Deserialize, Serialize};
 use storage::StateStore;

@@ -30,7 +30,7 @@ mod worker;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use node::{Error, Node, clock, requests::member};
+use node::{Error, Node, clock, engine::requests::member};
 use replica::state::{self, Receiver, ReceiverFormat, ReceiverSettings};
 use tokio::{
     sync::watch,

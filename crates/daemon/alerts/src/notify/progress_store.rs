@@ -5,8 +5,8 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use node::{
     Error, Node,
-    membership::features::leader_changed,
-    requests::{blocking, member, read_barrier, write},
+    cluster::membership::features::leader_changed,
+    engine::requests::{blocking, member, read_barrier, write},
 };
 use raft::Term;
 use replica::{

@@ -24,11 +24,11 @@ use std::{
 };
 
 use node::{
+    access::security::caller::{Caller, ProvenIdentity},
     net::{
         ConnectionPermit,
         traffic::{Congestion, Traffic},
     },
-    security::caller::{Caller, ProvenIdentity},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},

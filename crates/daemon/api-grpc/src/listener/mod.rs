@@ -30,13 +30,16 @@ use std::{
 use config::Listen;
 use dial::Meter;
 use node::{
-    Node, auth,
-    net::{self, ConnectionLimits, ConnectionPermit, socket::PeerSocket, traffic::Traffic},
-    security::{
-        caller::{Caller, ProvenIdentity},
-        revocations::LoginStatus,
-        tls::TlsConfigs,
+    Node,
+    access::{
+        auth,
+        security::{
+            caller::{Caller, ProvenIdentity},
+            revocations::LoginStatus,
+            tls::TlsConfigs,
+        },
     },
+    net::{self, ConnectionLimits, ConnectionPermit, socket::PeerSocket, traffic::Traffic},
 };
 use raft::NodeId;
 use tokio::{

@@ -19,11 +19,11 @@ use std::{
 };
 
 use node::{
-    error::{forbidden, not_executed, rejected, too_late},
-    security::{
+    access::security::{
         caller::{Caller, ProvenIdentity, WITHOUT_LOGIN, revoked},
         current_login,
     },
+    error::{forbidden, not_executed, rejected, too_late},
 };
 use proto::{UPLOAD_ID_METADATA, v1::Reason};
 use tokio::time::timeout;

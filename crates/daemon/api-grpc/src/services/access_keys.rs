@@ -3,8 +3,8 @@
 use node::{
     Error, clock,
     convert::{access_key_to_wire, time_to_wire},
+    data::objects::bucket_name::check_bucket_name,
     error::{malformed, not_executed, rejected},
-    objects::bucket_name::check_bucket_name,
 };
 use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;

@@ -1,8 +1,11 @@
 //! The service `Admin`: status, membership changes, leadership transfer, and log compaction.
 
 use node::{
-    admin, error::malformed, membership::changes::change_member, net::stream::Reply,
-    security::caller::Caller, status,
+    access::security::caller::Caller,
+    cluster::{admin, membership::changes::change_member},
+    error::malformed,
+    monitoring::status,
+    net::stream::Reply,
 };
 use proto::v1::{self as wire, admin_server};
 use raft::NodeId;

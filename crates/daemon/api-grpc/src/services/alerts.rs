@@ -1,6 +1,6 @@
 //! The service `Alerts`: lists the current alerts that the caller may see. It works without a quorum.
 
-use node::{net::stream::Reply, security::caller::Caller};
+use node::{access::security::caller::Caller, net::stream::Reply};
 use proto::v1::{self as wire, alerts_server};
 use store::Principal;
 use tonic::{Request, Response};

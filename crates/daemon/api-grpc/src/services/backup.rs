@@ -7,16 +7,17 @@ use std::net::IpAddr;
 
 use node::{
     Error, Node,
-    backup::{self, KeyToRestore, restore, restore_access_key},
-    blobs::BlobProgress,
+    access::security::caller::Caller,
+    blobs::{BlobProgress, local::CHUNK_BYTES},
     convert::hash_of,
+    data::{
+        backup::{self, KeyToRestore, restore, restore_access_key},
+        objects::{self, IncomingValue},
+    },
+    engine::requests::{fate_unknown, try_permit},
     error::{rejected, stopping},
-    local_blobs::CHUNK_BYTES,
     net::stream::{Reply, ResponseStream, response_stream_for},
-    objects::{self, IncomingValue},
-    requests::{fate_unknown, try_permit},
-    retention,
-    security::caller::Caller,
+    space::retention,
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
@@ -159,7 +160,7 @@ impl backup_server::Backup for Services {
         for (index, record) in records.into_iter().enumerate() {
             let node = self.node.clone();
             let write = async move { (index, restore(&node, record, overwrite, None).await) };
-            writes.spawn(node::security::current_login::inherit(write));
+            writes.spawn(node::access::security::current_login::inherit(write));
         }
         while let Some(task_result) = writes.join_next().await {
             let (index, result) = task_result.map_err(|_| stopping())?;

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use node::{
     Error,
+    engine::requests::fate_unknown,
     error::{bucket_full, forbidden, malformed, rejected},
-    requests::fate_unknown,
 };
 use proto::v1::{self as wire, Reason};
 use replica::{INLINE_VALUE_MAX_BYTES, Stamp};

@@ -6,12 +6,11 @@
 mod listing;
 
 use node::{
-    blobs::BlobProgress,
+    access::security::caller::Caller,
+    blobs::{BlobProgress, local::CHUNK_BYTES},
+    engine::requests::{member, try_permit},
     error::{malformed, not_executed, rejected},
-    local_blobs::CHUNK_BYTES,
     net::stream::{Reply, ResponseSender, ResponseStream, response_stream_for},
-    requests::{member, try_permit},
-    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, kv_server};
 use store::{Access, Download, Handle, Meta, Metadata, media_probe, now, optional};

@@ -1,4 +1,4 @@
-//! The service `Locks`: parses requests and checks the caller's permissions; `node::locks` does the rest. A
+//! The service `Locks`: parses requests and checks the caller's permissions; `node::data::locks` does the rest. A
 //! caller that is bound to a prefix can use the locks whose names start with it.
 //!
 //! A lock's *lease* is how long it survives without renewal. Its *fence* is a number that grows with each
@@ -7,12 +7,13 @@
 use std::time::Duration;
 
 use node::{
-    Error, clock,
+    Error,
+    access::security::caller::Caller,
+    clock,
+    data::locks::{self, AcquireResult},
+    engine::requests::leads,
     error::malformed,
-    locks::{self, AcquireResult},
     net::stream::Reply,
-    requests::leads,
-    security::caller::Caller,
 };
 use proto::v1::{self as wire, locks_server};
 use replica::state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock};

@@ -2,7 +2,10 @@
 //!
 //! Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use node::{auth, net::stream::Reply, security::caller::Caller};
+use node::{
+    access::{auth, security::caller::Caller},
+    net::stream::Reply,
+};
 use proto::v1::{self as wire, logins_server};
 use tonic::{Request, Response};
 use trust::Role;

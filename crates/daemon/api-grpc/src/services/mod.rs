@@ -26,8 +26,12 @@ mod watch;
 use std::sync::Arc;
 
 use node::{
-    Node, auth::Admissions, blobs::backup_snapshots::BackupSnapshots, integrity::scrub::Scrub, locks::Locks,
-    security::caller::Caller, startup::ServiceState,
+    Node,
+    access::{auth::Admissions, security::caller::Caller},
+    blobs::backup_snapshots::BackupSnapshots,
+    data::locks::Locks,
+    repair::scrub::Scrub,
+    startup::ServiceState,
 };
 use store::{Handle, Store};
 use tokio::sync::Semaphore;

@@ -7,9 +7,9 @@ use alerts::notify::{AFTER_DEFAULT_S, check_url, format_for, send_test};
 use node::{
     Error,
     convert::receivers::{format_from_wire, to_wire},
+    engine::requests::try_permit,
     error::{malformed, rejected},
     net::stream::Reply,
-    requests::try_permit,
 };
 use proto::v1::{self as wire, Reason, notifications_server, test_receivers_response::Attempt};
 use replica::state::{RECEIVERS_MAX, ReceiverFormat, ReceiverSettings};

@@ -6,11 +6,11 @@
 
 use node::{
     Error,
+    access::security::caller::Caller,
     convert::{access_key_to_wire, bucket_to_wire},
     error::{malformed, rejected},
     net::stream::Reply,
     peers::{http_addresses, public_address, public_host},
-    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;

@@ -3,11 +3,11 @@
 //! A link grants the same access as an access key, so only administrators get one.
 
 use node::{
+    access::web::{links::link, session_token::LINK_S},
     convert::access_key_to_wire,
     error::malformed,
     net::stream::Reply,
     peers::http_addresses,
-    web_access::{links::link, session_token::LINK_S},
 };
 use proto::v1::{self as wire, page_server};
 use store::{AccessKey, AccessRole};

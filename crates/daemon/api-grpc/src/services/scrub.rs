@@ -2,12 +2,12 @@
 
 use node::{
     Error,
+    access::security::caller::Caller,
+    blobs::lost_blob::LostBlob,
+    engine::requests::member,
     error::not_executed,
-    integrity::scrub::{ScrubProgress, verify_now},
-    live_state::lost_blob::LostBlob,
     net::stream::{Reply, ResponseStream, response_stream},
-    requests::member,
-    security::caller::Caller,
+    repair::scrub::{ScrubProgress, verify_now},
 };
 use proto::v1::{self as wire, Reason, scrub_server};
 use tonic::{Request, Response};

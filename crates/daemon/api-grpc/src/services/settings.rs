@@ -2,9 +2,9 @@
 //! write to the leader.
 
 use node::{
+    access::security::caller::{Caller, ProvenIdentity},
+    cluster::settings,
     net::stream::Reply,
-    security::caller::{Caller, ProvenIdentity},
-    settings,
 };
 use proto::v1::{self as wire, settings_server};
 use tonic::{Request, Response};

@@ -1,9 +1,13 @@
 //! The service `Trust`: admits boards and users to a closed cluster, and manages its tokens and its
-//! certificate authority. The work is done in `node::auth`.
+//! certificate authority. The work is done in `node::access::auth`.
 
 use std::sync::Arc;
 
-use node::{Node, auth, net::stream::Reply, security::caller::Caller};
+use node::{
+    Node,
+    access::{auth, security::caller::Caller},
+    net::stream::Reply,
+};
 use proto::v1::{self as wire, trust_server};
 use tonic::{Request, Response};
 use trust::Role;

@@ -7,10 +7,10 @@ use std::{collections::BTreeMap, sync::Mutex};
 
 use node::{
     Error,
+    access::security::caller::Caller,
     blobs::BlobProgress,
     error::{malformed, unknown},
     net::stream::Reply,
-    security::caller::Caller,
 };
 use proto::{
     UPLOAD_ID_METADATA,

@@ -1,6 +1,6 @@
 //! `Keys.Watch`: every change of the keys with a prefix, in order, once.
 //!
-//! Each watch reads the changes that the node keeps ([`node::watch`]) as fast as its client accepts them. At
+//! Each watch reads the changes that the node keeps ([`node::data::watch`]) as fast as its client accepts them. At
 //! most one message is queued for the client. If the node no longer has the changes that a watch needs, the
 //! watch ends with an error that says where to resume; it never skips a change.
 //!
@@ -15,10 +15,10 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use node::{
     Error, Node,
+    data::watch::{ChangeBatch, HistoryGone, WATCHERS_MAX, WatchRefusal, Watcher},
+    engine::requests::{member, not_leader},
     error::{malformed, not_executed, too_old},
     net::stream::Reply,
-    requests::{member, not_leader},
-    watch::{ChangeBatch, HistoryGone, WATCHERS_MAX, WatchRefusal, Watcher},
 };
 use proto::v1::{self as wire, Reason};
 use raft::Index;

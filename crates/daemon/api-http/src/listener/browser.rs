@@ -15,11 +15,11 @@ use hyper::{
     header::{AUTHORIZATION, CACHE_CONTROL, HeaderValue, ORIGIN, SET_COOKIE, VARY},
 };
 use node::{
-    requests::READ_TIMEOUT,
-    web_access::{
+    access::web::{
         authority,
         session_token::{SessionToken, no_cookie},
     },
+    engine::requests::READ_TIMEOUT,
 };
 use s3s::{Body, S3Error};
 use serde::Serialize;

@@ -21,7 +21,7 @@ use hyper::{
         CACHE_CONTROL, CONNECTION, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue,
     },
 };
-use node::web_access::authority::{HttpsCertificate, authority};
+use node::access::web::authority::{HttpsCertificate, authority};
 use s3s::{Body, S3Error, s3_error};
 use store::{AccessKey, Keyring, Store};
 

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Each waiter takes one of the node's watches, and this leaves half of them to gRPC.
-pub const WAITERS_MAX: usize = node::watch::WATCHERS_MAX / 2;
+pub const WAITERS_MAX: usize = node::data::watch::WATCHERS_MAX / 2;
 /// Loopback addresses are exempt. With all its other requests, an address stays below its limit on connections.
 const WAITERS_PER_ADDRESS_MAX: usize = 128;
 const TURNS_MAX: usize = 16;

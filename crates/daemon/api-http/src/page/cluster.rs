@@ -2,7 +2,7 @@
 //! monitor's report and this node's own status, so it needs no quorum.
 
 use alerts::{Alert, BoardState, Condition, Report};
-use node::{Node, clock, retention::disk_of};
+use node::{Node, clock, space::retention::disk_of};
 use raft::NodeId;
 use serde::Serialize;
 use store::{Access, Principal};

@@ -39,7 +39,7 @@ use std::{sync::Arc, time::Duration};
 
 use alerts::Monitor;
 use hyper::{Method, Response, http::request::Parts};
-use node::{Node, web_access::session_token::SessionToken};
+use node::{Node, access::web::session_token::SessionToken};
 use s3s::Body;
 use serde::Serialize;
 use store::{Access, AccessKey, Handle, KEPT, Principal};

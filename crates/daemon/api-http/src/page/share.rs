@@ -13,7 +13,7 @@ use hyper::{
     Request, Response, StatusCode, Uri,
     header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue},
 };
-use node::web_access::authority;
+use node::access::web::authority;
 use s3s::{Body, S3Error, s3_error};
 use serde::Serialize;
 use store::{

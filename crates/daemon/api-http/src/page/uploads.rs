@@ -7,7 +7,7 @@
 //! Before that, `/-/album?in=FOLDER` tells in which album the files of a folder will be listed.
 
 use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
-use node::media;
+use node::data::media;
 use serde::Serialize;
 use store::{ADDED_NAME_MAX_BYTES, AddedFile, Error, Handle, Key, Metadata, media_probe::with_mtime, now};
 

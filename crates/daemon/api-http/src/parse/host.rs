@@ -4,7 +4,7 @@
 
 use std::net::Ipv4Addr;
 
-use node::web_access::authority::DOMAINS;
+use node::access::web::authority::DOMAINS;
 
 /// The length limit of a name in DNS.
 const HOST_MAX_BYTES: usize = 253;

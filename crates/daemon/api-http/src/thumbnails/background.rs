@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use node::{
     Node,
-    security::caller::{Caller, ProvenIdentity},
+    access::security::caller::{Caller, ProvenIdentity},
 };
 use store::{Key, Store};
 use thumbnails::Size;
@@ -60,7 +60,7 @@ impl Thumbnails {
         let Ok(object) = store.find(key).await else { return };
         let node = store.node();
         let id = ThumbnailId::of(&object, Size::Tile);
-        let has_space = node.thumbnails().bytes() > 0 || node::retention::cache_growth_bytes(node) > 0;
+        let has_space = node.thumbnails().bytes() > 0 || node::space::retention::cache_growth_bytes(node) > 0;
         if !has_space || id.load(node).await.is_some() {
             return;
         }

@@ -23,7 +23,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cache::{Cache, CacheLookup, Hash};
-use node::{Node, retention};
+use node::{Node, space::retention};
 use store::{Handle, Object};
 use thiserror::Error;
 use thumbnails::Size;

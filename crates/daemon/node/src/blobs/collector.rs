@@ -32,7 +32,7 @@ use tokio::{
 };
 
 use super::backup_snapshots::BackupSnapshots;
-use crate::{Node, local_blobs::inventory::GARBAGE_MAX, requests::read_barrier};
+use crate::{Node, blobs::local::inventory::GARBAGE_MAX, engine::requests::read_barrier};
 
 /// A newly stored blob counts as garbage if it has no key after one to two periods.
 const PERIOD: Duration = Duration::from_secs(5);

@@ -25,10 +25,10 @@ use tonic::Status;
 
 use crate::{
     Member, Node,
-    local_blobs::{is_stored, push_links::PushLink},
+    blobs::local::{is_stored, push_links::PushLink},
+    engine::requests::read_barrier,
     net::traffic::Incoming,
     peers::dial_links,
-    requests::read_barrier,
 };
 
 /// A transfer is abandoned if the member sends nothing for this long.

@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     Node,
-    local_blobs::{downlink::FETCHES_MAX, inventory::Inventory, is_stored},
+    blobs::local::{downlink::FETCHES_MAX, inventory::Inventory, is_stored},
     tasks::run_blocking,
 };
 

@@ -1,5 +1,6 @@
 //! Replication of large values (blobs). An upload goes from the client to this disk and to the peers
 //! at the same time. Downloads go to clients and peers, and missing blobs are fetched in the background.
+//! [`local`] has the blobs on this disk, and involves neither the peers nor the log.
 //!
 //! Every file operation runs on a blocking thread. Only a few chunks are queued between it and the network,
 //! so memory use does not grow with the size of a value.
@@ -9,13 +10,15 @@ mod batches;
 mod collector;
 mod fetch;
 mod fetcher;
+pub mod local;
+pub mod lost_blob;
 mod push;
 mod quorum;
 mod remote;
 mod removals;
 mod upload;
 
-pub use crate::local_blobs::progress::{BlobProgress, sleep_until_postponed};
+pub use crate::blobs::local::progress::{BlobProgress, sleep_until_postponed};
 pub use collector::collect_garbage;
 pub use fetch::{is_at_peer, is_here, is_missing_everywhere, is_unreferenced};
 pub use fetcher::fetch_missing;

@@ -1,7 +1,7 @@
 //! Sends a blob to one peer: as a stream while it arrives, or from this disk once it is complete.
 //!
-//! [`push_queue`](crate::local_blobs::push_queue) decides how many pushes run, and which ones wait.
-//! [`push_pacing`](crate::local_blobs::push_pacing) makes the large ones that run yield to the pictures.
+//! [`push_queue`](crate::blobs::local::push_queue) decides how many pushes run, and which ones wait.
+//! [`push_pacing`](crate::blobs::local::push_pacing) makes the large ones that run yield to the pictures.
 
 use std::{
     pin::pin,
@@ -28,7 +28,7 @@ use tonic::Status;
 
 use crate::{
     Node,
-    local_blobs::{
+    blobs::local::{
         progress::{BlobProgress, TransferCounter},
         push_links::PushLink,
         push_pacing::{KnownSize, PacedPush},

@@ -30,11 +30,10 @@ use super::{
 };
 use crate::{
     Error, Member, Node,
-    engine::EngineStatus,
+    blobs::local::{BlobWriteError, BlobWriter, push_queue::PushSlot},
+    engine::{EngineStatus, requests::not_leader},
     error::{not_executed, rejected},
-    local_blobs::{BlobWriteError, BlobWriter, push_queue::PushSlot},
     peers::is_in_contact,
-    requests::not_leader,
 };
 
 const PUSH_RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -24,12 +24,9 @@ use tokio::sync::{oneshot, watch};
 
 use super::{EngineStatus, Inbox, ReplyTo, Request, Worker};
 use crate::{
-    events,
-    fatal::FatalErrors,
-    live_state::{active_state::ActiveState, settings::LiveSettings},
-    local_blobs::inventory::Inventory,
-    security::revocations::Revocations,
-    watch::ChangeHistory,
+    access::security::revocations::Revocations, blobs::local::inventory::Inventory,
+    cluster::live_settings::LiveSettings, data::watch::ChangeHistory, engine::active_state::ActiveState,
+    fatal::FatalErrors, monitoring::events,
 };
 
 /// Interval between two checks whether the last reader of a replaced state is done.

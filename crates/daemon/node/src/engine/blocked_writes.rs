@@ -23,7 +23,7 @@ use replica::{
 };
 
 use super::Request;
-use crate::disk::SPACE_TIMEOUT;
+use crate::space::disk::SPACE_TIMEOUT;
 
 /// The most writes that may wait. Each is at most 64 KiB, unless it is a transaction.
 const WRITES_MAX: usize = 512;

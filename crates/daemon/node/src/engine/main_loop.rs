@@ -16,8 +16,8 @@ use super::{
     ticker::Ticker,
 };
 use crate::{
-    disk::allowance::Allowance, events, fatal::FatalErrors, local_blobs::inventory::Inventory,
-    security::revocations::Revocations,
+    access::security::revocations::Revocations, blobs::local::inventory::Inventory, fatal::FatalErrors,
+    monitoring::events, space::disk::allowance::Allowance,
 };
 
 /// Limit on the requests that wait for their commit or their read index; further ones are refused as

@@ -8,7 +8,7 @@ use replica::Input;
 use storage::{StateGenerations, StateStore};
 
 use super::{Inbox, OfferedSnapshot, Worker};
-use crate::{fatal::FatalErrors, live_state::active_state::ActiveState};
+use crate::{engine::active_state::ActiveState, fatal::FatalErrors};
 
 pub enum Job {
     /// Make the state durable up to this entry at least.

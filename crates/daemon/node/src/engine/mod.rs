@@ -2,7 +2,7 @@
 //!
 //! The *replica* wraps the Raft *core*. It takes inputs, and returns effects that the engine carries out.
 //! `inbox` queues the inputs, and `main_loop` runs the replica. The disk threads are `persist`, `apply`,
-//! `log_reads` and `maintenance`.
+//! `log_reads` and `maintenance`. Clients' reads and writes enter through [`requests`].
 //!
 //! Invariants:
 //! - The thread that runs the replica does no database or file I/O meanwhile. Persist, apply and log reads are
@@ -12,6 +12,7 @@
 //! - After a long pause of the process, the node first handles the messages that are waiting, and does not catch
 //!   up on all the ticks that it missed.
 
+pub mod active_state;
 mod apply;
 mod apply_pace;
 mod blocked_writes;
@@ -22,6 +23,7 @@ mod maintenance;
 mod offered_snapshot;
 mod outbound;
 mod persist;
+pub mod requests;
 mod snapshot_requests;
 #[cfg(test)]
 mod stall_test;
@@ -58,13 +60,9 @@ use self::{
     ticker::Ticker,
 };
 use crate::{
-    counters::Counters,
-    disk::allowance::Allowance,
-    fatal::FatalErrors,
-    live_state::{active_state::ActiveState, settings::LiveSettings},
-    local_blobs::inventory::Inventory,
-    security::revocations::Revocations,
-    watch::ChangeHistory,
+    access::security::revocations::Revocations, blobs::local::inventory::Inventory,
+    cluster::live_settings::LiveSettings, data::watch::ChangeHistory, engine::active_state::ActiveState,
+    fatal::FatalErrors, monitoring::counters::Counters, space::disk::allowance::Allowance,
 };
 
 pub use offered_snapshot::OfferedSnapshot;

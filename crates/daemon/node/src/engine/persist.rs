@@ -19,7 +19,7 @@ use replica::Input;
 use storage::{Anchor, LogStore};
 
 use super::{Inbox, Watchdog, Worker};
-use crate::{counters::Counters, fatal::FatalErrors};
+use crate::{fatal::FatalErrors, monitoring::counters::Counters};
 
 /// A batch to write. The replica gets `seq` back once the batch is durable.
 pub struct Job {

@@ -229,7 +229,7 @@ fn engine(
             fatal,
             requests_max: 16,
             is_reclaiming: Arc::default(),
-            allowance: Arc::new(crate::disk::allowance::Allowance::new(Arc::default())),
+            allowance: Arc::new(crate::space::disk::allowance::Allowance::new(Arc::default())),
         },
     );
     engine.set_disk_space(DiskSpace::Enough);

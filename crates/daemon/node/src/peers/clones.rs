@@ -15,7 +15,7 @@ use proto::v1::ClonedCard;
 use tokio::{net::UdpSocket, time::sleep};
 
 use super::locate::probe;
-use crate::{Node, address_book::Address};
+use crate::{Node, peers::address_book::Address};
 
 /// The pause between two rounds of probes, however many announcements arrive.
 const ROUND_PAUSE: Duration = Duration::from_secs(5);

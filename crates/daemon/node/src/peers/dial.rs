@@ -17,15 +17,17 @@ use trust::Principal;
 
 use crate::{
     Node,
-    address_book::{Address, AddressBook},
-    live_state::relay::LeaderConnection,
-    local_blobs::push_links::PushLink,
+    access::security::tls::Tls,
+    blobs::local::push_links::PushLink,
     net::{
         socket::{PING_TIMEOUT, PeerSocket},
         staggered::Staggered,
         traffic::Traffic,
     },
-    security::tls::Tls,
+    peers::{
+        address_book::{Address, AddressBook},
+        relay::LeaderConnection,
+    },
 };
 
 /// The time limit for connecting to one address. TCP and TLS take a round trip each, which can be seconds.

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     Node,
-    address_book::{Address, Origin, SplitClaim},
+    peers::address_book::{Address, Origin, SplitClaim},
 };
 
 const START_RETRY_PAUSE: Duration = Duration::from_secs(30);

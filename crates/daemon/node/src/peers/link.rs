@@ -30,11 +30,11 @@ use super::{
 };
 use crate::{
     Node,
-    address_book::Address,
     convert::{Identity, PROTOCOL_VERSION},
     engine::Inbox,
-    events,
+    monitoring::events,
     net::traffic::{Traffic, unless_stalled},
+    peers::address_book::Address,
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -12,8 +12,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic::Status;
 
 use crate::{
-    Node, convert::message_from_wire, error::malformed, live_state::leader_contact::LeaderContact,
-    net::traffic::Incoming,
+    Node, convert::message_from_wire, error::malformed, net::traffic::Incoming,
+    peers::leader_contact::LeaderContact,
 };
 
 /// Hands a peer's messages to the engine until the stream ends.

@@ -30,8 +30,8 @@ use super::{
 };
 use crate::{
     Node,
-    address_book::{Address, Speed},
     convert::Identity,
+    peers::address_book::{Address, Speed},
 };
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);

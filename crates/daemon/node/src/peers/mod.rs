@@ -1,16 +1,27 @@
 //! The other nodes: their identities, their addresses, and the streams to them.
+//!
+//! - `address_book` knows which node was found at which address; [`lan`] and `locate` fill it;
+//! - `dial` connects to a peer, `link` sends it Raft's messages, and [`service`] answers the peers' calls;
+//! - [`relay`] and [`relay_stream`] carry a follower's writes to the leader;
+//! - `clones`, `split` and `firewall` detect copied cards, a second cluster, and blocked ports;
+//! - `shared_name` and `name_claim` announce the name that the boards share.
 
+pub(crate) mod address_book;
 mod backlog;
 mod clones;
 mod dial;
 mod firewall;
 mod http_addresses;
 pub mod lan;
+pub mod leader_contact;
 mod link;
 mod listen;
 mod locate;
 mod name_claim;
 mod polled;
+pub mod relay;
+pub mod relay_stream;
+pub mod service;
 mod shared_name;
 mod split;
 mod statuses;

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::name_claim::{CheckResult, Claim, Role};
-use crate::{Node, live_state::settings::NameStatus, net::subnet};
+use crate::{Node, cluster::live_settings::NameStatus, net::subnet};
 
 /// Interval between two checks of this node's role and addresses.
 const POLL_PERIOD: Duration = Duration::from_millis(200);

@@ -32,9 +32,9 @@ use tokio::{
 use super::dial::connect;
 use crate::{
     Member, Node,
-    address_book::{Address, SplitClaim},
     convert::{Identity, identity_to_wire},
-    requests::read_state,
+    engine::requests::read_state,
+    peers::address_book::{Address, SplitClaim},
 };
 
 /// The pause between two rounds of probes, however many claims arrive.

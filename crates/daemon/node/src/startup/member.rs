@@ -10,32 +10,37 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use super::periodic;
 use crate::{
     Member, Node,
-    auth::{self, last_used::record_uses},
-    backup::follow_backups,
+    access::auth::{self, last_used::record_uses},
     blobs::{backup_snapshots::BackupSnapshots, collect_garbage, fetch_missing},
-    disk::{compact_tables, disk_space_of, measure_usage},
+    cluster::{
+        membership::{
+            features::{from_floor, raise_level_when_supported, warn_below_floor},
+            replacement::replace_failed_voters,
+        },
+        settings::publish_local_settings,
+    },
+    data::{
+        backup::follow_backups,
+        locks::{Locks, expire_leases},
+        media::picture_index::build_picture_index,
+        objects::expire_uploads,
+    },
     engine::{
         Engine, EngineContext, MarkSuspect, NewPeer, OutboundQueues, SnapshotRequests, Stores, TICK_MS,
     },
-    events,
     fatal::FatalErrors,
-    hardware::watch_hardware,
-    integrity::{
+    monitoring::{events, hardware::watch_hardware},
+    peers::{Link, watch_for_clones, watch_for_firewall, watch_for_split},
+    repair::{
         scrub::{BackgroundScrub, BlobChecker},
+        snapshots::{SnapshotFetcher, free_old_data_when_short, guard_transfers},
         state_repair::watch_for_damage,
         value_repair::{PeerFallback, repair_damaged_values, watch_for_lost_files},
     },
-    locks::{Locks, expire_leases},
-    media::picture_index::build_picture_index,
-    membership::{
-        features::{from_floor, raise_level_when_supported, warn_below_floor},
-        replacement::replace_failed_voters,
+    space::{
+        disk::{compact_tables, disk_space_of, measure_usage},
+        retention::{enforce_bucket_rules, run_expiry_clock},
     },
-    objects::expire_uploads,
-    peers::{Link, watch_for_clones, watch_for_firewall, watch_for_split},
-    retention::{enforce_bucket_rules, run_expiry_clock},
-    settings::publish_local_settings,
-    snapshots::{SnapshotFetcher, free_old_data_when_short, guard_transfers},
 };
 
 /// Everything that is needed to become a member; used once.

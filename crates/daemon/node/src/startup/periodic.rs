@@ -12,10 +12,10 @@ use tokio::{task::spawn_blocking, time::Instant};
 
 use crate::{
     Node,
-    address_book::AddressCache,
-    disk::{Reading, disk_space_of},
-    events,
     fatal::FatalErrors,
+    monitoring::events,
+    peers::address_book::AddressCache,
+    space::disk::{Reading, disk_space_of},
 };
 
 const SPACE_PERIOD: Duration = Duration::from_secs(1);

@@ -22,15 +22,19 @@ use super::{
 use crate::planted::Planted;
 use crate::{
     Node, NodeParts,
-    address_book::{Address, AddressBook, AddressCache, Origin},
-    events,
+    access::security::tls::Tls,
+    cluster::starts::Starts,
+    engine::active_state::ActiveState,
     fatal::FatalErrors,
-    integrity::state_repair::RepairOutcome,
-    live_state::{active_state::ActiveState, starts::Starts},
-    metrics,
-    peers::{lan, locate},
-    security::tls::Tls,
-    systemd::{self, Phase},
+    monitoring::{
+        events, metrics,
+        systemd::{self, Phase},
+    },
+    peers::{
+        address_book::{Address, AddressBook, AddressCache, Origin},
+        lan, locate,
+    },
+    repair::state_repair::RepairOutcome,
 };
 
 /// A node whose data is open and whose tasks do not run yet.

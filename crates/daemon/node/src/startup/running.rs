@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::{
     Node,
-    systemd::{self, Phase},
+    monitoring::systemd::{self, Phase},
 };
 
 /// How long a stopping node keeps serving for the sake of uploads over HTTP, S3 and FTP.

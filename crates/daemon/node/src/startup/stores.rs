@@ -9,7 +9,7 @@ use storage::{
     SpaceState, StateGenerations, StateStore, detect_loss,
 };
 
-use crate::{events, integrity::state_repair::DamagedMember};
+use crate::{monitoring::events, repair::state_repair::DamagedMember};
 
 /// How many bytes of the log's newest entries are read into memory at startup.
 const TAIL_BYTES: usize = 8 << 20;

@@ -20,7 +20,7 @@ use storage::{BlobHash, DataDir, DatabaseCheck, Examination, RecoveryRequest};
 use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
 use super::{GenerationsFactory, node_name, random, recovered_fences::first_commands};
-use crate::security::credentials::NodeCredentials;
+use crate::access::security::credentials::NodeCredentials;
 
 const CREDENTIALS_FILE: &str = "papers.toml";
 /// Older versions gave this name to the credentials of a node that was set aside.

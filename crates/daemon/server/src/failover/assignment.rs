@@ -7,7 +7,7 @@
 use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use config::{Config, FailoverConfig, Network, is_shared_address};
-use node::{Node, live_state::settings::AddressService, net};
+use node::{Node, cluster::live_settings::AddressService, net};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{

@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use node::{live_state::uploads::outcomes::Streak, requests::PATIENT_READ_TIMEOUT};
+use node::{data::uploads::outcomes::Streak, engine::requests::PATIENT_READ_TIMEOUT};
 use raft::Index;
 use rules::health::thresholds::{ADDRESS_FAULT, ADDRESS_RETRY};
 
@@ -149,7 +149,7 @@ impl Readiness {
 
 #[cfg(test)]
 mod tests {
-    use node::live_state::uploads::outcomes::Failure;
+    use node::data::uploads::outcomes::Failure;
 
     use super::{NodeState::*, *};
 

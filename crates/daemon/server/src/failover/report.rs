@@ -16,7 +16,7 @@ use std::{
 };
 
 use config::Config;
-use node::{Node, net, peers::StatusPoller, requests::patient_read_barrier};
+use node::{Node, engine::requests::patient_read_barrier, net, peers::StatusPoller};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
@@ -144,7 +144,7 @@ async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Res
     let mut poller = StatusPoller::default();
     let mut differed_before = false;
     loop {
-        let differs = node::status::is_incomplete(node, &mut poller).await;
+        let differs = node::monitoring::status::is_incomplete(node, &mut poller).await;
         is_incomplete.store(differs && differed_before, Ordering::Relaxed);
         differed_before = differs;
         sleep(COMPARE_PAUSE).await;

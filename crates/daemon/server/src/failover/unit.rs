@@ -22,7 +22,7 @@ use std::{
 
 use config::Config;
 use node::{
-    live_state::settings::AddressService,
+    cluster::live_settings::AddressService,
     net::subnet::{self, InterfaceAddress},
 };
 use sd_notify::NotifyState;

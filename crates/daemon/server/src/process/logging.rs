@@ -6,7 +6,7 @@
 //! - In the journal, the key-value pairs are fields (`journalctl TERM=7`). They are also part of the message,
 //!   because plain `journalctl` shows nothing else. Do not give a pair the name of one of the journal's own
 //!   fields (`message`, `priority`, `target`, `code_line`): the journal would keep both.
-//! - The pair `message_id` (see `node::events`) appears only as a field of the journal. So does `NODE_ID`,
+//! - The pair `message_id` (see `node::monitoring::events`) appears only as a field of the journal. So does `NODE_ID`,
 //!   which is added to each line once the id is known.
 //! - A peer's text in a pair cannot forge a line, because values with unusual characters are escaped.
 

@@ -7,10 +7,12 @@ use std::{io::IsTerminal as _, process::ExitCode, time::Duration};
 use api_grpc::listener;
 use config::{Config, Listen, Request};
 use node::{
-    events,
     fatal::abort_on_panic,
+    monitoring::{
+        events,
+        systemd::{self, Phase},
+    },
     startup::PreparedNode,
-    systemd::{self, Phase},
 };
 use tokio::signal::unix::{SignalKind, signal};
 

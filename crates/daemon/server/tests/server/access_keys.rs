@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use node::{Node, web_access::session_token::SessionToken};
+use node::{Node, access::web::session_token::SessionToken};
 use store::{AccessKey, AccessRole, Error, fixture::access_key, now};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},

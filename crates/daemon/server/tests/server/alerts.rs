@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alerts::{Condition, Monitor};
-use node::{admin::transfer_leader, status};
+use node::{cluster::admin::transfer_leader, monitoring::status};
 use replica::state::{self, Incident};
 use store::{CameraName, NewCamera};
 

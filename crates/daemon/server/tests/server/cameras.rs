@@ -1,6 +1,6 @@
 //! Cameras on a running cluster: retries and permissions.
 
-use node::security::caller::{Caller, ProvenIdentity};
+use node::access::security::caller::{Caller, ProvenIdentity};
 use rules::SILENT_AFTER_OFF_S;
 use store::{CameraName, Error, NewCamera};
 use trust::{Grant, Role};

@@ -28,8 +28,8 @@ use std::{
 use config::{Config, Formation, HostEnv, Request};
 use node::{
     Node,
-    requests::read_barrier,
-    security::caller::{Caller, ProvenIdentity},
+    access::security::caller::{Caller, ProvenIdentity},
+    engine::requests::read_barrier,
     startup::{PreparedNode, RunningNode, Stores},
 };
 use raft::NodeId;

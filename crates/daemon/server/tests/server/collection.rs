@@ -1,8 +1,8 @@
 //! A garbage collection makes no upload fail.
 
 use node::{
-    objects::{IncomingValue, Proposal, write_here},
-    retention::Admission,
+    data::objects::{IncomingValue, Proposal, write_here},
+    space::retention::Admission,
 };
 use replica::{Command, Condition, Metadata, Operation};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::web_access::authority::HttpsCertificate;
+use node::access::web::authority::HttpsCertificate;
 use store::{AccessRole, Error, Store, fixture::access_key};
 
 use crate::cluster::{Cluster, NODES, retry, wait_for};

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use node::metrics::{FAMILIES, Family, Kind};
+use node::monitoring::metrics::{FAMILIES, Family, Kind};
 
 const TABLE_HEAD: &str = "| name | type | labels | what |\n|---|---|---|---|\n";
 

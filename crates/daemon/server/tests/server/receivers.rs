@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use node::security::caller::{Caller, ProvenIdentity};
+use node::access::security::caller::{Caller, ProvenIdentity};
 use replica::state::{ReceiverFormat, ReceiverSettings};
 use storage::testing::Scratch;
 use store::Error;

@@ -1,6 +1,6 @@
 //! An upload reports the bytes that reach the other nodes.
 
-use node::{blobs::BlobProgress, local_blobs::CHUNK_BYTES};
+use node::blobs::{BlobProgress, local::CHUNK_BYTES};
 
 use crate::cluster::{Cluster, key, retry, wait_for};
 

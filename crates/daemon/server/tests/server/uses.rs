@@ -23,7 +23,9 @@ async fn only_the_first_use_of_a_day_is_written() {
             allow_http: false,
             made: WallTime::default(),
         };
-        node::objects::write(cluster.node(0), Operation::Access(AccessChange::Add(key)), None).await.unwrap();
+        node::data::objects::write(cluster.node(0), Operation::Access(AccessChange::Add(key)), None)
+            .await
+            .unwrap();
     }
 
     let last = |index: usize, id: &str| {
@@ -31,14 +33,14 @@ async fn only_the_first_use_of_a_day_is_written() {
     };
 
     let follower = cluster.roles().await.1[0];
-    node::requests::read_barrier(cluster.node(follower)).await.unwrap();
+    node::engine::requests::read_barrier(cluster.node(follower)).await.unwrap();
     cluster.node(follower).uses().record_key("busy");
     let first = wait_for("a follower's use is written", async || last(0, "busy")).await;
 
     // A node writes its pending uses in the order of their ids. So once a `later` key is written, `busy` has
     // been handled.
     for index in 0..NODES {
-        node::requests::read_barrier(cluster.node(index)).await.unwrap();
+        node::engine::requests::read_barrier(cluster.node(index)).await.unwrap();
         cluster.node(index).uses().record_key("busy");
         cluster.node(index).uses().record_key(&later(index));
     }

@@ -3,7 +3,7 @@
 //! An album is a folder with pictures or videos, including its date folders. A camera's folder is one album
 //! with all of its subfolders.
 
-use node::media::album_of;
+use node::data::media::album_of;
 use replica::state;
 use serde::Serialize;
 

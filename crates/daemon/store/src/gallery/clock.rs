@@ -4,7 +4,7 @@
 //! times must also advance at the pace of the arrivals. A backlog on a slow link can even do that, so one
 //! more fact is needed: the times have jumped back, the names contradict them, or no backlog is that old.
 
-use node::security::caller::{Caller, ProvenIdentity};
+use node::access::security::caller::{Caller, ProvenIdentity};
 use replica::state::{self, CAMERA_BUCKET, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
 use serde::Serialize;
 use storage::StateStore;

@@ -1,6 +1,6 @@
 //! The description of a file that the web page receives.
 
-use node::media;
+use node::data::media;
 use replica::{
     Metadata,
     state::{self, Head, Media},

@@ -1,5 +1,5 @@
 //! Pictures as the web page and `latest` see them. They come from the index, with a bounded number of reads.
-//! The rules for a file's type, album and time are in [`node::media`], which applies them when the file is
+//! The rules for a file's type, album and time are in [`node::data::media`], which applies them when the file is
 //! written.
 //!
 //! - `albums` lists the albums for the start page.

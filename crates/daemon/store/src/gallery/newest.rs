@@ -4,7 +4,7 @@
 //! newest picture is a JPEG without its end marker, the one before it is chosen, provided that one is
 //! complete.
 
-use node::media::SIGNATURE_BYTES;
+use node::data::media::SIGNATURE_BYTES;
 use replica::state::{self, Head, camera_of};
 
 use super::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use node::media::{self, picture_index::album_step};
+use node::data::media::{self, picture_index::album_step};
 use replica::{
     Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, AccessRole, BucketChange},

@@ -14,7 +14,7 @@ use crate::{
 const AVAILABLE_MIN_BYTES: u64 = 512 << 20;
 /// The free space needed instead if a bucket evicts its oldest files. The leader starts to evict up to 512
 /// MiB above the low mark, plus up to three times what arrived in the last minute, and refuses other keys up
-/// to 1 GiB above it (`node::retention::planner`).
+/// to 1 GiB above it (`node::space::retention::planner`).
 const AVAILABLE_MIN_EVICTING_BYTES: u64 = 3 << 30;
 
 /// Fails unless every member answers and has enough free space.

@@ -33,12 +33,14 @@ use std::{
 
 use node::{
     Error, Node,
-    engine::{ReplyTo, Request},
-    error::{malformed, session_expired},
-    requests::{
-        READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
+    access::security::caller::Caller,
+    engine::{
+        ReplyTo, Request,
+        requests::{
+            READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
+        },
     },
-    security::caller::Caller,
+    error::{malformed, session_expired},
 };
 use proto::v1::{
     CallRequest, CallResponse, DeleteResponse, ErrorDetail, SetResponse, call_request::Call,

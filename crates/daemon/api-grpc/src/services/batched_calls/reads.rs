@@ -14,9 +14,9 @@ use std::{
 
 use node::{
     Node,
-    counters::Counters,
+    engine::requests::{READ_TIMEOUT, refused, unconfirmed_read},
     error::unreadable,
-    requests::{READ_TIMEOUT, refused, unconfirmed_read},
+    monitoring::counters::Counters,
 };
 use proto::v1::{CallResponse, call_response::Answer};
 use replica::{

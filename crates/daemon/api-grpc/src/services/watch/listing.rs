@@ -8,7 +8,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use node::watch::present;
+use node::data::watch::present;
 use proto::v1::{self as wire, ChangeType, KeyChange};
 use raft::Index;
 use store::{View, keys::successor};
