@@ -3,71 +3,28 @@
 //! stdout carries data only; messages, progress and warnings go to stderr. Retries and outcomes are decided
 //! by the client library, not here.
 //!
-//! From the command line to the exit code:
-//!
-//! - `commands`: each command's arguments, JSON and code.
-//! - `args`: the arguments that several commands share.
-//! - `settings`: the global options, merged with the environment and the user's file.
-//! - `operands`: resolves arguments to keys, nodes and tokens.
-//! - `encoding`: decodes text files as editors save them.
-//! - `interrupt`, `shutdown`, `exit`: termination signals, stopping the runtime, and exit codes.
-//!
-//! The cluster:
-//!
-//! - `connect`: finds the cluster.
-//! - `survey`: asks all nodes for their status.
-//! - `local_node`: the node on this machine.
-//! - `refusal`: explains refusals whose cause is on this machine.
-//! - `membership`: the progress of a membership change.
-//! - `first_boot`: the cloud-init file for a blank board.
-//!
-//! Keys and files:
-//!
-//! - `files`: bulk transfers between folders and the cluster.
-//! - `exclude`: the patterns of `--exclude`.
-//! - `folders`: keys seen as a tree of folders.
-//! - `lost_blobs`: downloads of blobs that may have no intact copy.
-//!
-//! Output:
-//!
-//! - `terminal`: messages, progress bars and prompts.
-//! - `json_output`: the rules of `-o json`, and the objects that commands share.
-//! - `undo`: tells the user how to get back replaced or deleted keys.
-//! - `bucket_hint`: warns of pictures stored outside a bucket, or under a deletion rule.
-//! - `alerts`, `disk_space`, `failover`: the texts about alerts, nearly full disks, and the shared address.
-//! - `shown_address`: chooses the address that a table shows for a member.
-//! - `ipv6_hint`: warns of an IPv6 address at which nothing listens.
-//! - `manual`: writes the manual pages and shell completions.
+//! | module | purpose |
+//! |---|---|
+//! | `commands` | each command's arguments, JSON and code |
+//! | `input`, `operands` | the shared arguments and settings; resolving arguments to keys, nodes and tokens |
+//! | `cluster`, `local_node` | reaching the cluster, and the node on this machine |
+//! | `files` | bulk transfers between folders and the cluster |
+//! | `first_boot` | the cloud-init file for a blank board |
+//! | `messages` | the remarks and hints that several commands print |
+//! | `terminal`, `json_output` | text, progress bars and prompts; the rules of `-o json` |
+//! | `process` | signals and exit codes |
 
-mod alerts;
-mod args;
-mod bucket_hint;
+mod cluster;
 mod commands;
-mod connect;
-mod disk_space;
-mod dropouts;
-mod encoding;
-mod exclude;
-mod exit;
-mod failover;
 mod files;
 mod first_boot;
-mod folders;
-mod interrupt;
-mod ipv6_hint;
+mod input;
 pub mod json_output;
 mod local_node;
-mod lost_blobs;
-mod manual;
-mod membership;
+mod messages;
 mod operands;
-mod refusal;
-mod settings;
-mod shown_address;
-mod shutdown;
-mod survey;
+mod process;
 mod terminal;
-mod undo;
 
 use std::ffi::OsString;
 
@@ -75,12 +32,21 @@ use client::Error;
 use proto::v1::Reason;
 use transfer::bucket_rules;
 
+use cluster::refusal::{explain_port, explain_refusal};
 pub use commands::parsing::{command, completion_script};
-use commands::{Verb, changes_data, doctor::Doctor, ends_itself, is_completed_by_signal, lock, parsing, run};
-use interrupt::interrupted;
+use commands::{
+    Verb, changes_data,
+    doctor::Doctor,
+    ends_itself, is_completed_by_signal, lock,
+    parsing::{self, manual},
+    run,
+};
+use input::settings::Settings;
 use local_node::socket;
-use refusal::{explain_port, explain_refusal};
-use settings::Settings;
+use process::{
+    interrupt::{self, interrupted},
+    shutdown,
+};
 use terminal::{console::Console, program::set_cluster_options};
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code. After a

@@ -5,11 +5,11 @@ use client::{Error, Kind, view::ClusterView};
 use rules::health::Effect;
 
 use crate::{
-    alerts::{fetch, has_effect, report},
-    exit::Exit,
+    cluster::survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
+    input::settings::Settings,
     json_output,
-    settings::Settings,
-    survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
+    messages::alerts::{fetch, has_effect, report},
+    process::exit::Exit,
     terminal::console::Console,
 };
 

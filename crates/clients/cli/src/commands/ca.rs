@@ -18,10 +18,12 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
-    survey::{POLL_INTERVAL, wait_for_leader},
+    cluster::{
+        connect::connect,
+        survey::{POLL_INTERVAL, wait_for_leader},
+    },
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, prompt::confirm},
 };
 use client::{Client, Error, Kind, view::MemberView};

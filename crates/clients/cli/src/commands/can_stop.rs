@@ -4,14 +4,16 @@
 use serde_json::json;
 
 use crate::{
-    connect::connect,
-    exit::Exit,
-    failover::no_standby_warning,
+    cluster::{
+        connect::connect,
+        survey::{survey_all, to_own_cluster},
+    },
+    input::settings::Settings,
     json_output,
     local_node::socket,
+    messages::failover::no_standby_warning,
     operands::node_name::{self, find_node, unknown_node_message},
-    settings::Settings,
-    survey::{survey_all, to_own_cluster},
+    process::exit::Exit,
     terminal::console::Console,
 };
 use client::{Error, Kind, admission, view::ClusterView};

@@ -3,13 +3,14 @@
 use serde::Serialize;
 
 use crate::{
-    args::text_selector,
-    connect::connect,
-    exit::Exit,
+    cluster::{
+        connect::connect,
+        survey::{formed_cluster, silent_members},
+    },
+    input::{args::text_selector, settings::Settings},
     json_output,
     operands::node_name::{self, find_node, report_unknown_node},
-    settings::Settings,
-    survey::{formed_cluster, silent_members},
+    process::exit::Exit,
     terminal::console::Console,
 };
 use client::{Error, view::MemberView};

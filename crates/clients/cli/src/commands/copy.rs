@@ -9,27 +9,32 @@
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
-    args::{Bytes, selector},
-    bucket_hint,
-    connect::connect,
-    disk_space,
-    exit::Exit,
+    cluster::{
+        connect::connect,
+        folders::{as_folder, folder_named},
+    },
     files::{
         eviction::{self, DatedFile, EvictingBuckets, IncomingFile},
         names::last_part,
         remote_lookup::RemoteLookup,
     },
-    folders::{as_folder, folder_named},
+    input::{
+        args::{Bytes, selector},
+        settings::Settings,
+    },
     json_output,
+    messages::{
+        bucket_hint, disk_space,
+        undo::{ChangedKeys, must_ask},
+    },
     operands::{
         did_you_mean::is_folder,
         escaped_key::resolve_key,
         local_path,
         target::{TargetKey, differ},
     },
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
-    undo::{ChangedKeys, must_ask},
 };
 use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written};
 use proto::v1::Reason;

@@ -13,18 +13,22 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::{
-    args::{Ages, Bytes, When, bytes},
+    cluster::{
+        connect::connect,
+        folders::{as_folder, folder_named},
+    },
     commands::set::condition_false,
-    connect::connect,
-    exit::Exit,
-    folders::{as_folder, folder_named},
+    input::{
+        args::{Ages, Bytes, When, bytes},
+        settings::Settings,
+    },
     json_output,
+    messages::undo::ChangedKeys,
     operands::{
         age::AgeFilter, did_you_mean::is_folder, escaped_key::resolve_unambiguous_key, target::TargetKey,
     },
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape, prompt::ask_yes_no, quote::quote, text::counted},
-    undo::ChangedKeys,
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::{
-    exit::Exit,
+    input::settings::Settings,
     json_output::node_id,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::table},
 };
 use client::{

@@ -7,13 +7,14 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    args::text_selector,
-    connect::connect,
-    exit::Exit,
+    cluster::{
+        connect::connect,
+        survey::{POLL_INTERVAL, time_until, wait_for_leader},
+    },
+    input::{args::text_selector, settings::Settings},
     json_output,
     operands::node_name::{self, find_node, report_unknown_node},
-    settings::Settings,
-    survey::{POLL_INTERVAL, time_until, wait_for_leader},
+    process::exit::Exit,
     terminal::console::Console,
 };
 use client::{

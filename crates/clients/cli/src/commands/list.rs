@@ -3,13 +3,17 @@
 use std::{fmt::Display, num::NonZeroUsize};
 
 use crate::{
-    args::{Ages, Bytes, bytes},
-    connect::connect,
-    exit::Exit,
-    folders::{DepthListing, TreeEntry, folder_named},
+    cluster::{
+        connect::connect,
+        folders::{DepthListing, TreeEntry, folder_named},
+    },
+    input::{
+        args::{Ages, Bytes, bytes},
+        settings::Settings,
+    },
     json_output,
     operands::{age::AgeFilter, escaped_key::resolve_key},
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -4,9 +4,9 @@ use proto::v1::Lock;
 use serde_json::json;
 
 use crate::{
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
+    cluster::connect::connect,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         text::{clean, span, table, timestamp},

@@ -47,7 +47,7 @@ mod watch;
 
 use clap::Subcommand;
 
-use crate::{exit::Exit, settings::Settings, terminal::console::Console};
+use crate::{input::settings::Settings, process::exit::Exit, terminal::console::Console};
 use client::Error;
 
 #[derive(Subcommand)]

@@ -13,10 +13,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    args::{parse_duration, text_selector},
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
+    cluster::connect::connect,
+    input::{
+        args::{parse_duration, text_selector},
+        settings::Settings,
+    },
+    process::exit::Exit,
     terminal::{
         console::Console,
         text::{clean, span, table, timestamp},

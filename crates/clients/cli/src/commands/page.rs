@@ -7,12 +7,11 @@ use proto::v1::{AccessRole, NewAccessKeyRequest, NewLinkResponse};
 use serde_json::json;
 
 use crate::{
-    args::text_selector,
-    connect::connect,
-    exit::Exit,
-    ipv6_hint,
+    cluster::connect::connect,
+    input::{args::text_selector, settings::Settings},
+    messages::ipv6_hint,
     operands::access_key,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         program::program,

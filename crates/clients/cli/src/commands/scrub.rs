@@ -8,12 +8,11 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
+    cluster::{connect::connect, survey::formed_cluster},
     commands::status::describe_unfinished_upload,
-    connect::connect,
-    exit::Exit,
+    input::settings::Settings,
     json_output::{self, LostBlob},
-    settings::Settings,
-    survey::formed_cluster,
+    process::exit::Exit,
     terminal::{
         bar::TransferBar,
         console::Console,

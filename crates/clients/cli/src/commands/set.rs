@@ -11,15 +11,16 @@ use serde_json::json;
 use tokio::fs::File;
 
 use crate::{
-    args::{Bytes, When, bytes, parse_age},
-    bucket_hint,
-    connect::connect,
-    exit::Exit,
+    cluster::connect::connect,
+    input::{
+        args::{Bytes, When, bytes, parse_age},
+        settings::Settings,
+    },
     json_output,
+    messages::{bucket_hint, undo::ChangedKeys},
     operands::{local_path, target::TargetKey},
-    settings::Settings,
+    process::exit::Exit,
     terminal::{bar::TransferBar, console::Console, escape::escape, stall_notice, text::span},
-    undo::ChangedKeys,
 };
 use client::{Client, Condition, Error, Kind, Meta, Ready, Source, Transacted, Value, Written, standard};
 use transfer::room_wait::{RoomWait, is_room_in_use};

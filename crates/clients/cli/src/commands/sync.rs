@@ -9,12 +9,10 @@ use std::{
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    args::{Bytes, selector},
-    bucket_hint, dropouts,
-    exclude::{Exclude, Pattern},
-    exit::Exit,
+    cluster::{dropouts, folders::as_folder},
     files::{
         conclude, count,
+        exclude::{Exclude, Pattern},
         folder_cluster::SyncedFolder,
         prune::{DeletionEvidence, Inventory, KeyPruner, SyncHistory},
         report::{TransferAction, TransferReport},
@@ -23,10 +21,13 @@ use crate::{
         walk::Walk,
         watch::FolderWatch,
     },
-    folders::as_folder,
-    interrupt::unless_interrupted,
+    input::{
+        args::{Bytes, selector},
+        settings::Settings,
+    },
+    messages::bucket_hint,
     operands::local_path,
-    settings::Settings,
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind};

@@ -5,28 +5,30 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::{
-    args::{Bytes, When, bytes, selector},
-    bucket_hint,
+    cluster::{connect::connect, dropouts, folders::as_folder},
     commands::{
         capture,
         set::{NewValue, stdin, store},
     },
-    connect::connect,
-    dropouts,
-    exclude::{Exclude, Pattern},
-    exit::Exit,
     files::{
         conclude, count,
+        exclude::{Exclude, Pattern},
         remote_lookup::{RemoteLookup, has_bytes_of},
         report::{TransferAction, TransferReport},
         roots::UploadRoots,
         send::FileSender,
         walk::{Walk, WalkEntry},
     },
-    folders::as_folder,
-    interrupt::unless_interrupted,
+    input::{
+        args::{Bytes, When, bytes, selector},
+        settings::Settings,
+    },
+    messages::{
+        bucket_hint,
+        undo::{ChangedKeys, must_ask},
+    },
     operands::{local_path, target::TargetKey, wildcard},
-    settings::Settings,
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{
         console::Console,
         files_bar::FilesBar,
@@ -35,7 +37,6 @@ use crate::{
         spinner::Spinner,
         stall_notice::{self, before_bar},
     },
-    undo::{ChangedKeys, must_ask},
 };
 use client::{Client, Error, Kind, Source};
 

@@ -8,11 +8,13 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
-    connect::connect,
-    exit::Exit,
+    cluster::{
+        connect::connect,
+        survey::{POLL_INTERVAL, time_until, to_own_cluster},
+    },
+    input::settings::Settings,
     local_node::socket,
-    settings::Settings,
-    survey::{POLL_INTERVAL, time_until, to_own_cluster},
+    process::exit::Exit,
     terminal::console::Console,
 };
 use client::{

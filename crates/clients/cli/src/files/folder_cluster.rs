@@ -24,9 +24,9 @@ use tokio::time::timeout;
 
 use super::prune::{forget_oldest, has_files};
 use crate::{
-    connect::{cluster_label, connect},
+    cluster::connect::{cluster_label, connect},
+    input::settings::Settings,
     local_node::socket,
-    settings::Settings,
     terminal::{console::Console, program::program, quote::quote},
 };
 

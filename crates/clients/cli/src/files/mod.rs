@@ -3,6 +3,7 @@
 //! A file's *name* is its key without the command's prefix, and may contain slashes.
 //!
 //! - `walk`: lists local files; `remote_lookup`: finds their keys in the cluster;
+//! - `exclude`: the patterns of `--exclude`;
 //! - `equal_names`: finds names that a folder lists for several entries;
 //! - `roots`: checks that the source folders are still in place;
 //! - `folder_cluster`: keeps a synced folder with its cluster;
@@ -16,6 +17,7 @@
 
 mod by_age;
 mod equal_names;
+pub mod exclude;
 pub mod fetch;
 pub mod folder_cluster;
 mod in_flight;
@@ -33,7 +35,7 @@ use tokio::task::spawn_blocking;
 pub use transfer::{eviction, mounts, names};
 
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::Error;

@@ -6,18 +6,18 @@ use std::{
 };
 
 use crate::{
-    exit::Exit,
     files::{
         eviction,
         in_flight::{WriteEffect, WritesInFlight},
     },
     json_output,
+    messages::undo::ChangedKeys,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,
         text::{counted, size},
     },
-    undo::ChangedKeys,
 };
 use client::{Client, Error};
 pub use transfer::failure::is_fatal;

@@ -11,7 +11,7 @@ use client::Error;
 use transfer::folder_identity::PinnedFolder;
 
 use super::walk::own_name;
-use crate::exclude::Exclude;
+use crate::files::exclude::Exclude;
 
 /// Maximum number of folders that are kept open. Further ones are checked only by their paths and disks.
 const HANDLES_MAX: usize = 64;

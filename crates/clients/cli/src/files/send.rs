@@ -25,7 +25,6 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::{
-    bucket_hint,
     files::{
         by_age::{AgeSorter, Candidate},
         in_flight::{WriteEffect, WritesInFlight},
@@ -38,6 +37,7 @@ use crate::{
         watch::{PendingChanges, SMALL_MAX_BYTES},
     },
     json_output,
+    messages::bucket_hint,
     terminal::{
         console::Console,
         escape::escape,

@@ -8,11 +8,9 @@ use std::{
 use bytes::Bytes;
 
 use crate::{
-    connect::connect,
-    dropouts,
+    cluster::{connect::connect, dropouts, lost_blobs},
+    input::settings::Settings,
     local_node::socket,
-    lost_blobs,
-    settings::Settings,
     terminal::{
         bar::TransferBar,
         console::Console,

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::equal_names::{ambiguous_paths, is_suspect};
-use crate::{exclude::Exclude, terminal::quote::quote};
+use crate::{files::exclude::Exclude, terminal::quote::quote};
 use client::{Error, Kind};
 
 /// A file, and the name that it gets below the prefix.

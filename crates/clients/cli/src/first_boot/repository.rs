@@ -10,7 +10,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::encoding::decode;
+use crate::input::encoding::decode;
 use client::{Error, Kind};
 
 /// The file that lists the repository on a board, whether it was added by hand, by Ansible or at the first

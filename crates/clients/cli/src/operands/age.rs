@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use client::{Item, WallTime};
 
-use crate::{args::Ages, terminal::text::counted};
+use crate::{input::args::Ages, terminal::text::counted};
 
 /// The filter of `--older-than` and `--newer-than`. It counts the keys that it cannot judge.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use proto::v1::Login;
 use tokio::time::timeout;
 
 use crate::{
-    folders::as_folder,
+    cluster::folders::as_folder,
     json_output::login_id,
     terminal::{console::Console, escape::escape, quote::quote},
 };

@@ -7,7 +7,7 @@
 //! - Two nodes with the same name are ambiguous, even if one of them is pending: a wiped board keeps its name
 //!   and gets a new id.
 
-use crate::{exit::Exit, terminal::console::Console};
+use crate::{process::exit::Exit, terminal::console::Console};
 use client::{
     Error, Kind,
     view::{ClusterView, short_id},

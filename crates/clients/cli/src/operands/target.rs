@@ -7,8 +7,8 @@ use client::{Client, Error, Item, KEY_BYTES, Kind, Meta, Value, WallTime};
 use proto::v1::Reason;
 
 use crate::{
-    folders::{as_folder, bucket_of, buckets, folder_named},
-    undo::ChangedKeys,
+    cluster::folders::{as_folder, bucket_of, buckets, folder_named},
+    messages::undo::ChangedKeys,
 };
 
 /// The destination of a write, as it was before the write.

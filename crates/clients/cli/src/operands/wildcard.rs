@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use crate::{
-    bucket_hint::is_bucket_name,
+    messages::bucket_hint::is_bucket_name,
     terminal::{program::program, quote::quote},
 };
 use client::{Error, Kind};

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{
         escape::{escape, escape_line, is_bidi_control},
         fit::wrap,

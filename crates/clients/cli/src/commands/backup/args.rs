@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::args::{Bytes, bytes, selector};
+use crate::input::args::{Bytes, bytes, selector};
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv backup [OPTIONS] <DIR>\n       rusty-kv backup --list <DIR> [KEY]")]

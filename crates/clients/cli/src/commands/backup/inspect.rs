@@ -6,7 +6,7 @@ use tokio::task::spawn_blocking;
 
 use super::json::{BackupContents, ListedBackup, VerifiedBackup};
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{
         backup_progress::on_terminal,
         console::Console,

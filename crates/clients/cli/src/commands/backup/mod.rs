@@ -21,12 +21,11 @@ use tokio::task::spawn_blocking;
 
 pub use self::args::Backup;
 use crate::{
-    exit::Exit,
+    cluster::survey::formed_cluster,
     files::source::ReadSource,
-    interrupt::unless_interrupted,
+    input::settings::Settings,
     local_node::socket,
-    settings::Settings,
-    survey::formed_cluster,
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{
         backup_progress::on_terminal,
         console::Console,

@@ -6,7 +6,7 @@ use tokio::task::spawn_blocking;
 
 use super::json::BackupVersion;
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -14,11 +14,12 @@ use client::{Client, Error, Kind};
 use self::json::Measurement;
 use self::load::LoadGenerator;
 use crate::{
-    args::parse_duration,
-    connect::connect,
-    exit::Exit,
-    interrupt::{interrupted_or_hung_up, unless_interrupted},
-    settings::Settings,
+    cluster::connect::connect,
+    input::{args::parse_duration, settings::Settings},
+    process::{
+        exit::Exit,
+        interrupt::{interrupted_or_hung_up, unless_interrupted},
+    },
     terminal::{
         console::Console,
         text::{size, table},

@@ -6,7 +6,7 @@ use client::{Client, Error, Kind};
 use proto::v1::{Reason, WhenFull};
 
 use crate::{
-    survey::formed_cluster,
+    cluster::survey::formed_cluster,
     terminal::text::{clean, size},
 };
 

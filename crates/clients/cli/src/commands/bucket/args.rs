@@ -2,7 +2,7 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use crate::args::{parse_age, parse_size};
+use crate::input::args::{parse_age, parse_size};
 
 #[derive(Subcommand)]
 pub enum Bucket {

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{
     bucket_rules::loss_by,
-    exit::Exit,
+    process::exit::Exit,
     terminal::{
         console::Console,
         text::{counted, size},

@@ -17,11 +17,10 @@ pub use self::args::Bucket;
 use self::args::{BucketName, Limit, SetBucket, WhenFull};
 use crate::{
     bucket_rules::{RuleChangeLoss, can_delete, loss_by, rules_of},
+    cluster::{connect::connect, folders::KeyTotals},
     commands::trash,
-    connect::connect,
-    exit::Exit,
-    folders::KeyTotals,
-    settings::Settings,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         prompt::{ask_yes_no, confirm},

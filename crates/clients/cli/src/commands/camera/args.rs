@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use crate::args::parse_age;
+use crate::input::args::parse_age;
 use client::Client;
 
 #[derive(Subcommand)]

@@ -17,10 +17,10 @@ pub use self::args::Camera;
 use self::args::{AddCamera, RemoveCamera, SetCamera};
 pub use self::json::NewCamera;
 use crate::{
-    alerts,
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
+    cluster::connect::connect,
+    input::settings::Settings,
+    messages::alerts,
+    process::exit::Exit,
     terminal::{
         console::Console,
         text::{age, clean, size, span, table},
@@ -76,7 +76,9 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
     })?;
 
     let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
-    if let Some(warning) = crate::failover::no_holder_warning(&client::view::ClusterView::of(&survey)) {
+    if let Some(warning) =
+        crate::messages::failover::no_holder_warning(&client::view::ClusterView::of(&survey))
+    {
         console.warn(&warning);
     }
     Ok(Exit::Done)

@@ -11,7 +11,7 @@ use proto::v1::{self, WhenFull};
 
 use super::{BUCKET, describe_watch, json::NewCamera};
 use crate::{
-    ipv6_hint,
+    messages::ipv6_hint,
     terminal::{
         console::Console,
         quote::quote,

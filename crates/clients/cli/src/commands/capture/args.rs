@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-use crate::args::{Bytes, parse_duration, parse_size, selector};
+use crate::input::args::{Bytes, parse_duration, parse_size, selector};
 
 #[derive(clap::Args)]
 #[command(

@@ -43,12 +43,12 @@ use self::{
 };
 use super::lock::signals::Signals;
 use crate::{
-    bucket_hint,
-    connect::connect,
-    exit::Exit,
+    cluster::connect::connect,
+    input::settings::Settings,
     json_output,
+    messages::bucket_hint,
     operands::local_path,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

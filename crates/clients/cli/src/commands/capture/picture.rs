@@ -7,7 +7,7 @@ use rules::names;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::{clock, timestamp::CaptureTime};
-use crate::folders::as_folder;
+use crate::cluster::folders::as_folder;
 use client::{Client, Condition, Error, KEY_BYTES, Kind, Meta, Source, Value, Written};
 
 /// The size limit for a picture, which is held in memory as a whole.

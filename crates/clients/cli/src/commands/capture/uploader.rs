@@ -18,11 +18,10 @@ use super::{
     timestamp::{BootClock, CaptureTime},
 };
 use crate::{
-    bucket_hint,
-    connect::connect_with,
+    cluster::{connect::connect_with, refusal::explain_refusal},
+    input::settings::Settings,
     json_output,
-    refusal::explain_refusal,
-    settings::Settings,
+    messages::bucket_hint,
     terminal::{
         console::Console,
         escape::escape,

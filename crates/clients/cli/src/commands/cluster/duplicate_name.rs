@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::{Error, admission, find, find::Seen};
 
 use crate::{
-    settings::Settings,
+    input::settings::Settings,
     terminal::{console::Console, prompt::ask_yes_no, text::name_or_id},
 };
 

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use super::node_call::{JOIN_TIMEOUT, with_timeout};
 use crate::{
-    settings::Settings,
-    survey::POLL_INTERVAL,
+    cluster::survey::POLL_INTERVAL,
+    input::settings::Settings,
     terminal::{
         console::Console,
         prompt::ask_for_line,

@@ -23,10 +23,10 @@ use self::recover::Recover;
 use self::set::SetCluster;
 use crate::{
     commands::token,
-    exit::Exit,
+    input::settings::Settings,
     local_node::socket,
     operands::given_token,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::timestamp},
 };
 use backup::authority;

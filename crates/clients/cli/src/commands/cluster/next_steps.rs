@@ -13,8 +13,7 @@ use rules::board::backup_timer_ms;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    membership::future_role,
-    survey::POLL_INTERVAL,
+    cluster::{membership::future_role, survey::POLL_INTERVAL},
     terminal::{console::Console, text::clean},
 };
 

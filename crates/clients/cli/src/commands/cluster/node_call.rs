@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::{Error, Kind, Reason, admission};
 use tokio::time::timeout;
 
-use crate::settings::Settings;
+use crate::input::settings::Settings;
 
 /// Time to find a member, and for an election or a membership change in progress.
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);

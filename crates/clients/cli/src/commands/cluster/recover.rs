@@ -16,12 +16,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::{
-    connect::connect,
-    exit::{Exit, rejected},
+    cluster::{connect::connect, survey::SURVEY_TIMEOUT},
+    input::settings::Settings,
     json_output,
     local_node::{own_node::StoppedNode, reach::Reach},
-    settings::Settings,
-    survey::SURVEY_TIMEOUT,
+    process::exit::{Exit, rejected},
     terminal::{
         console::Console,
         prompt::ask_for_line,

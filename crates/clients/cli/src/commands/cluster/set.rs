@@ -15,12 +15,14 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    connect::connect,
-    exit::Exit,
-    failover::failover,
+    cluster::{
+        connect::connect,
+        survey::{self, POLL_INTERVAL},
+    },
+    input::settings::Settings,
     json_output::FailoverStatus,
-    settings::Settings,
-    survey::{self, POLL_INTERVAL},
+    messages::failover::failover,
+    process::exit::Exit,
     terminal::{console::Console, text::clean},
 };
 use client::{Client, Error, view::ClusterView};

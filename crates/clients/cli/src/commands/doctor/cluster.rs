@@ -10,12 +10,14 @@ use tokio::{
 };
 
 use crate::{
-    alerts,
+    cluster::{
+        refusal::explain_refusal,
+        survey::{SurveyResult, survey_all_or_local, time_until, to_own_cluster},
+    },
     commands::doctor::facts::{ClusterFacts, LocalNode},
+    input::settings::Settings,
     local_node::{own_node, socket},
-    refusal::explain_refusal,
-    settings::Settings,
-    survey::{SurveyResult, survey_all_or_local, time_until, to_own_cluster},
+    messages::alerts,
 };
 use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::ClusterView};
 

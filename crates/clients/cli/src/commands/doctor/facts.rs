@@ -8,7 +8,7 @@ use proto::v1::{ListAlertsResponse, StatusResponse};
 use serde::{Deserialize, Serialize};
 
 use super::ufw::{FirewallRules, Subnet};
-use crate::alerts::AlertListResult;
+use crate::messages::alerts::AlertListResult;
 use client::{Error, Survey, find::Seen};
 
 /// Everything that is known about this machine, its node and the cluster.

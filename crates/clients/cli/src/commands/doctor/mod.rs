@@ -30,9 +30,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    exit::Exit,
-    settings::Settings,
-    survey::time_until,
+    cluster::survey::time_until,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, spinner::Spinner},
 };
 use client::{Error, find};

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use crate::{
-    folders::as_folder,
+    cluster::folders::as_folder,
     operands::did_you_mean::{is_folder, is_key, no_key_message},
     terminal::{console::Console, escape::escape, quote::quote},
 };

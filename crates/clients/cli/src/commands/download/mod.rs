@@ -12,9 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    args::{Bytes, bytes},
     commands::get::{show, stream},
-    exit::Exit,
     files::{
         conclude,
         fetch::{FetchTasks, FolderFetcher},
@@ -24,10 +22,13 @@ use crate::{
         report::{TransferAction, TransferReport},
         source::ReadSource,
     },
-    interrupt::unless_interrupted,
+    input::{
+        args::{Bytes, bytes},
+        settings::Settings,
+    },
     json_output,
     operands::escaped_key::resolve_key,
-    settings::Settings,
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind, Meta, Sink, standard};

@@ -13,13 +13,15 @@ use serde_json::json;
 use tokio::io::AsyncWrite;
 
 use crate::{
-    args::{Bytes, bytes},
-    connect::connect,
-    exit::Exit,
+    cluster::connect::connect,
     files::source::ReadSource,
+    input::{
+        args::{Bytes, bytes},
+        settings::Settings,
+    },
     json_output,
     operands::{did_you_mean::no_key_message, escaped_key::resolve_key},
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape, stdout, text::precise_size},
 };
 use client::{Client, Error, Kind, Sink, Value, standard};

@@ -15,7 +15,7 @@ use client::{
 
 use super::{Get, write_pair};
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape},
 };
 

@@ -9,10 +9,10 @@ use client::{
 
 use super::Units;
 use crate::{
+    cluster::survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
     commands::trash,
+    input::settings::Settings,
     json_output,
-    settings::Settings,
-    survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
     terminal::{
         console::Console,
         text::{age, clean, natural_order, precise_size, table},

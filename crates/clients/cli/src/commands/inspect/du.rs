@@ -7,13 +7,17 @@ use client::{Client, Error};
 
 use super::Units;
 use crate::{
-    args::{Bytes, bytes},
+    cluster::{
+        connect::connect,
+        folders::{KeyTotals, folder_named, folders_of},
+    },
     commands::trash,
-    connect::connect,
-    exit::Exit,
-    folders::{KeyTotals, folder_named, folders_of},
+    input::{
+        args::{Bytes, bytes},
+        settings::Settings,
+    },
     json_output,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::{escape, escape_line},

@@ -12,7 +12,7 @@ use serde_json::json;
 use self::df::Df;
 use self::du::Du;
 use self::stat::Stat;
-use crate::{commands::parsing, exit::Exit, settings::Settings, terminal::console::Console};
+use crate::{commands::parsing, input::settings::Settings, process::exit::Exit, terminal::console::Console};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -5,13 +5,15 @@ use std::time::Duration;
 use client::{Client, Error, Item};
 
 use crate::{
-    args::{Bytes, bytes},
+    cluster::connect::connect,
     commands::list::time,
-    connect::connect,
-    exit::Exit,
+    input::{
+        args::{Bytes, bytes},
+        settings::Settings,
+    },
     json_output,
     operands::{did_you_mean::is_folder, escaped_key::resolve_key},
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -2,7 +2,7 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use crate::args::{Bytes, selector, text_selector};
+use crate::input::args::{Bytes, selector, text_selector};
 
 #[derive(Subcommand)]
 pub enum Key {

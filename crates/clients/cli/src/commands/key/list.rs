@@ -5,10 +5,10 @@ use proto::v1;
 
 use super::json::AccessKey;
 use crate::{
-    connect::connect,
-    exit::Exit,
+    cluster::connect::connect,
+    input::settings::Settings,
     json_output,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -12,11 +12,11 @@ use serde_json::json;
 pub use self::args::Key;
 use self::args::{KeyRole, NewKey, RevokeKey};
 use crate::{
-    connect::connect,
-    exit::Exit,
-    ipv6_hint,
+    cluster::connect::connect,
+    input::settings::Settings,
+    messages::ipv6_hint,
     operands::{access_key, did_you_mean},
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, program::program, quote::quote, text::clean},
 };
 use client::{Client, Error, NewAccessKey};

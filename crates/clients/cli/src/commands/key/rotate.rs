@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::{Examples, args::RotateKey, json::RotatedKey, show};
 use crate::{
+    cluster::connect::connect,
     commands::camera::setup::CameraSetup,
-    connect::connect,
-    exit::Exit,
-    ipv6_hint,
+    input::settings::Settings,
+    messages::ipv6_hint,
     operands::access_key,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::clean},
 };
 use client::{Error, Kind, NewAccessKey};

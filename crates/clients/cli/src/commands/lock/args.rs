@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, time::Duration};
 
-use crate::args::parse_duration;
+use crate::input::args::parse_duration;
 
 const LOCK_NAME_MAX_BYTES: usize = 256;
 const LEASE_MIN: Duration = Duration::from_secs(5);

@@ -26,10 +26,9 @@ use self::{
     signals::{SignalEvent, Signals},
 };
 use crate::{
-    connect::connect,
-    exit::Exit,
-    refusal::explain_refusal,
-    settings::Settings,
+    cluster::{connect::connect, refusal::explain_refusal},
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -5,7 +5,7 @@ use std::{future::poll_fn, task::Poll};
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-use crate::interrupt::{cannot_wait, is_ignored, listen};
+use crate::process::interrupt::{cannot_wait, is_ignored, listen};
 use client::Error;
 
 /// The signals that this program catches, so that it can forward them to the command.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use crate::args::text_selector;
+use crate::input::args::text_selector;
 
 #[derive(clap::Args)]
 #[command(

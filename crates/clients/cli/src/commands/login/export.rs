@@ -5,9 +5,9 @@ use std::{path::Path, time::UNIX_EPOCH};
 use serde_json::json;
 
 use crate::{
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
+    cluster::connect::connect,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::timestamp},
 };
 use client::{Error, ExportLoginRequest, Kind, Login, Logins};

@@ -5,11 +5,11 @@ use serde_json::json;
 
 use super::json::Login;
 use crate::{
-    connect::connect,
-    exit::Exit,
+    cluster::connect::connect,
+    input::settings::Settings,
     json_output::{client_role, login_id},
     operands::did_you_mean,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -12,12 +12,11 @@ use serde_json::json;
 
 pub use self::args::{Login, LoginCommand};
 use crate::{
-    connect::connect,
-    exit::Exit,
+    cluster::{connect::connect, refusal::logout_advice},
+    input::settings::Settings,
     json_output::login_id,
     operands::given_token,
-    refusal::logout_advice,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::clean},
 };
 use client::{Error, Kind, Logins, admission, find};

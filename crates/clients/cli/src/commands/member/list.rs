@@ -3,14 +3,15 @@
 
 use super::json::Members;
 use crate::{
-    alerts,
-    connect::connect,
-    exit::Exit,
-    membership::future_role,
+    cluster::{
+        connect::connect,
+        membership::future_role,
+        survey::{SURVEY_TIMEOUT, survey_all},
+    },
+    input::settings::Settings,
+    messages::{alerts, shown_address},
     operands::node_name::distinct_id,
-    settings::Settings,
-    shown_address,
-    survey::{SURVEY_TIMEOUT, survey_all},
+    process::exit::Exit,
     terminal::{
         console::Console,
         program::program,

@@ -16,13 +16,15 @@ use tokio::time::{Instant, sleep};
 pub use self::args::Member;
 use self::args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, WaitOptions};
 use crate::{
-    connect::connect,
-    exit::{Exit, rejected},
+    cluster::{
+        connect::connect,
+        membership::{CatchUp, ChangeProgress, MembershipGoal, small_disk_advice},
+        survey::{POLL_INTERVAL, time_until, wait_for_leader},
+    },
+    input::settings::Settings,
     json_output,
-    membership::{CatchUp, ChangeProgress, MembershipGoal, small_disk_advice},
     operands::node_name::{self, NodeCandidate, find_node, report_unknown_node},
-    settings::Settings,
-    survey::{POLL_INTERVAL, time_until, wait_for_leader},
+    process::exit::{Exit, rejected},
     terminal::{console::Console, program::program, prompt::confirm, spinner::Spinner},
 };
 use client::{

@@ -22,7 +22,7 @@ use super::{
     remote::{LocalDisk, RemoteAccess, remote_error},
 };
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{console::Console, prompt::ask_yes_no, text::clean},
 };
 use client::{Error, Kind};

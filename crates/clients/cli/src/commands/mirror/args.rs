@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::args::{Bytes, parse_duration, selector, text_selector};
+use crate::input::args::{Bytes, parse_duration, selector, text_selector};
 
 /// The lowest `--alert-after`. A mirror records its position only once a minute, so a shorter time would
 /// raise false alarms.

@@ -25,8 +25,8 @@ use super::{
     remote::remote_error,
 };
 use crate::{
-    exit::Exit,
     json_output,
+    process::exit::Exit,
     terminal::{console::Console, spinner::Spinner, text::counted},
 };
 use client::{Error, Kind};

@@ -25,11 +25,9 @@ use super::{
     remote::{LocalDisk, Remote, is_refused, is_remote_error, refused_pause},
 };
 use crate::{
-    connect::connect,
-    exit::Exit,
-    folders::as_folder,
-    interrupt::interrupted,
-    settings::Settings,
+    cluster::{connect::connect, folders::as_folder},
+    input::settings::Settings,
+    process::{exit::Exit, interrupt::interrupted},
     terminal::{console::Console, escape::escape},
 };
 use client::{Answer, Error, Kind, Lock, LockQueue};

@@ -9,8 +9,8 @@ use super::{
     machine::now_ms,
 };
 use crate::{
-    exit::Exit,
     json_output,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

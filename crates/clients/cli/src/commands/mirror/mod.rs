@@ -19,7 +19,9 @@ use serde_json::json;
 
 pub use self::args::{Mirror, MirrorCommand};
 use self::{copy::audit::Audit, open::with_mirror};
-use crate::{connect::connect, exit::Exit, settings::Settings, terminal::console::Console};
+use crate::{
+    cluster::connect::connect, input::settings::Settings, process::exit::Exit, terminal::console::Console,
+};
 use client::Error;
 pub use copy::bucket::has_files;
 pub use list::unmatched_prefix;

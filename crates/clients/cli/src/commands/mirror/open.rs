@@ -10,9 +10,9 @@ use super::{
     remote::{Remote, is_refused, with_retries},
 };
 use crate::{
-    connect::connect,
-    exit::Exit,
-    settings::Settings,
+    cluster::connect::connect,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, text::clean},
 };
 use client::{Error, Kind};

@@ -4,6 +4,7 @@
 mod aliases;
 mod completion;
 mod help;
+pub mod manual;
 
 use std::{
     ffi::OsString,
@@ -14,8 +15,8 @@ use clap::{CommandFactory as _, Parser, error::ErrorKind};
 
 use super::Verb;
 use crate::{
-    args::Global,
-    exit::Exit,
+    input::args::Global,
+    process::exit::Exit,
     terminal::console::{Console, Format},
 };
 use client::{Error, standard};
@@ -95,7 +96,7 @@ pub fn command() -> clap::Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{args::Bytes, commands::set::Set};
+    use crate::{commands::set::Set, input::args::Bytes};
     use client::Condition;
 
     #[test]

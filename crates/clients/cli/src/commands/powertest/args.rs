@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Subcommand;
 
-use crate::args::parse_duration;
+use crate::input::args::parse_duration;
 
 #[derive(Subcommand)]
 pub enum Powertest {

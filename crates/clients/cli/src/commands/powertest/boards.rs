@@ -8,7 +8,7 @@ pub fn sentence(view: &ClusterView) -> Option<String> {
     if matches!(view.verdict, Verdict::Healthy { .. }) {
         return Some("all boards are up and healthy".into());
     }
-    let silent = crate::survey::silent_members(view);
+    let silent = crate::cluster::survey::silent_members(view);
     let does = if silent.len() == 1 { "does" } else { "do" };
     (!silent.is_empty()).then(|| format!("{} {does} not answer", silent.join(", ")))
 }

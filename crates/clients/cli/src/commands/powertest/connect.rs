@@ -1,6 +1,6 @@
 //! Connects to the cluster that a ledger belongs to.
 
-use crate::{connect::connect, settings::Settings};
+use crate::{cluster::connect::connect, input::settings::Settings};
 use client::{Client, ClusterId, Error};
 
 /// Connects only to nodes of `cluster`, because every write would look lost in another one. For a new ledger

@@ -32,7 +32,7 @@ mod verify;
 mod write_id;
 
 pub use self::args::Powertest;
-use crate::{exit::Exit, settings::Settings, terminal::console::Console};
+use crate::{input::settings::Settings, process::exit::Exit, terminal::console::Console};
 use client::Error;
 
 pub async fn run(command: Powertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {

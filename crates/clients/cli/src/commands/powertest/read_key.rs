@@ -3,8 +3,8 @@
 use proto::v1::Reason;
 
 use crate::{
+    cluster::survey::{SURVEY_TIMEOUT, survey_all},
     commands::powertest::{verdict::ReadResult, write_id::WriteId},
-    survey::{SURVEY_TIMEOUT, survey_all},
 };
 use client::{Client, Error, Kind, Sink, view::ClusterView};
 

@@ -12,6 +12,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::{args::RunPowertest, json::PowertestRun};
 use crate::{
+    cluster::survey,
     commands::powertest::{
         boards,
         connect::connect_to_ledger_cluster,
@@ -21,11 +22,10 @@ use crate::{
         verdict::{AcknowledgedWrite, KeyMismatch, KeyStatus, ReadResult, check_key},
         write_id::WriteId,
     },
-    exit::Exit,
+    input::settings::Settings,
     interrupted,
     local_node::socket,
-    settings::Settings,
-    survey,
+    process::exit::Exit,
     terminal::{console::Console, quote::quote, spinner::Spinner, text::counted},
 };
 use client::{Client, Condition, Error, Kind, Source, Written, view::ClusterView};

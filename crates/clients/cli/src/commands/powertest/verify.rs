@@ -19,8 +19,8 @@ use crate::{
             verdict::{KeyMismatch, KeyStatus, ReadResult, check_key},
         },
     },
-    exit::Exit,
-    settings::Settings,
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, quote::quote, text::counted},
 };
 use client::{Client, Error, Kind};

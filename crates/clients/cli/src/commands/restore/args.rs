@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::args::{Bytes, selector};
+use crate::input::args::{Bytes, selector};
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv restore [OPTIONS] <DIR>")]

@@ -8,7 +8,7 @@ use client::Error;
 
 use super::args::Restore;
 use crate::{
-    folders::folders_of,
+    cluster::folders::folders_of,
     terminal::{escape::escape, prompt::ask_yes_no, text::counted},
 };
 

@@ -16,12 +16,10 @@ use tokio::task::spawn_blocking;
 
 pub use self::args::Restore;
 use crate::{
-    connect::connect,
-    dropouts,
-    exit::Exit,
+    cluster::{connect::connect, dropouts},
     files::report::TransferReport,
-    interrupt::unless_interrupted,
-    settings::Settings,
+    input::settings::Settings,
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{
         backup_progress::on_terminal, console::Console, escape::escape, files_bar::FilesBar, stall_notice,
     },

@@ -5,7 +5,7 @@ use client::Error;
 
 use super::{RestoreEnd, RestoreRun, json::RestoreReport, new_boards};
 use crate::{
-    exit::Exit,
+    process::exit::Exit,
     terminal::{
         escape::escape,
         program::program,

@@ -7,9 +7,9 @@ use backup::{
 use client::Error;
 
 use crate::{
-    exit::Exit,
     files::report::TransferReport,
     json_output,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape, files_bar::FilesBar},
 };
 

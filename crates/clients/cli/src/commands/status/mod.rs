@@ -11,14 +11,16 @@ use proto::v1::DiskUsage;
 use tokio::time::Instant;
 
 use crate::{
-    alerts,
+    cluster::{
+        lost_blobs,
+        membership::{describe_catch_up, future_role},
+        survey::{SurveyResult, survey_all_or_local},
+    },
     commands::member::list::{contact, state_of},
-    exit::Exit,
-    failover, json_output, lost_blobs,
-    membership::{describe_catch_up, future_role},
-    settings::Settings,
-    shown_address,
-    survey::{SurveyResult, survey_all_or_local},
+    input::settings::Settings,
+    json_output,
+    messages::{alerts, failover, shown_address},
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

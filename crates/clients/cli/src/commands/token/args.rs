@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 
 use super::cloud_init::CloudInit;
-use crate::args::{Bytes, parse_duration, selector, text_selector};
+use crate::input::args::{Bytes, parse_duration, selector, text_selector};
 
 #[derive(Subcommand)]
 pub enum TokenCommand {

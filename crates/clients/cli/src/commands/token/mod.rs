@@ -13,15 +13,15 @@ pub use self::args::TokenCommand;
 use self::args::{NewToken, RevokeToken, Role};
 use self::cloud_init::CloudInit;
 use crate::{
+    cluster::connect::connect,
     commands::login::describe_logins,
-    connect::connect,
-    exit::Exit,
     first_boot::{
         Admission, FirstBoot,
         repository::{self, AptRepository, SigningKey},
     },
+    input::settings::Settings,
     json_output,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         text::{age, clean, counted, span},

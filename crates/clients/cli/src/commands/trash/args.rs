@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use crate::args::{Bytes, bytes, parse_age, selector};
+use crate::input::args::{Bytes, bytes, parse_age, selector};
 
 #[derive(Subcommand)]
 pub enum Trash {

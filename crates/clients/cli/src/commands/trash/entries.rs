@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use proto::v1::TrashEntry;
 
 use crate::{
-    folders::{as_folder, bucket_of, buckets_for_hint},
+    cluster::folders::{as_folder, bucket_of, buckets_for_hint},
+    messages::undo::trash_command,
     terminal::{escape::escape, quote::quote},
-    undo::trash_command,
 };
 use client::{Client, Error};
 

@@ -18,10 +18,12 @@ pub use self::args::Trash;
 use self::args::{EmptyTrash, ListTrash};
 use self::entries::{TrashListing, bucket_name, deleted_ms};
 use crate::{
-    connect::connect,
-    exit::Exit,
-    folders::{KeyTotals, buckets_for_hint},
-    settings::Settings,
+    cluster::{
+        connect::connect,
+        folders::{KeyTotals, buckets_for_hint},
+    },
+    input::settings::Settings,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -21,10 +21,10 @@ use super::{
     losses::{VersionGaps, created_warning, purged_warning},
 };
 use crate::{
-    disk_space,
-    exit::Exit,
-    folders::{buckets, buckets_for_hint, trashes_for_hint},
+    cluster::folders::{buckets, buckets_for_hint, trashes_for_hint},
     json_output,
+    messages::disk_space,
+    process::exit::Exit,
     terminal::{
         console::Console,
         escape::escape,

@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use crate::encoding::lookalike;
+use crate::input::encoding::lookalike;
 
 /// A logical line. Quotes and backslashes can continue it over several lines of the text.
 #[derive(Debug, PartialEq, Eq)]

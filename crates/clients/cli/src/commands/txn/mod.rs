@@ -10,11 +10,10 @@ use tokio::{fs::File, io::AsyncReadExt as _};
 
 use self::steps::ParsedTransaction;
 use crate::{
-    connect::connect,
-    encoding::decode,
-    exit::Exit,
+    cluster::connect::connect,
+    input::{encoding::decode, settings::Settings},
     json_output,
-    settings::Settings,
+    process::exit::Exit,
     terminal::{console::Console, escape::escape, text::counted},
 };
 use client::{Error, Kind, Transacted, standard};

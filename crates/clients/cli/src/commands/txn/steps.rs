@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::lexer::{Line, lines};
-use crate::{args::parse_age, exit::rejected, terminal::escape::escape};
+use crate::{input::args::parse_age, process::exit::rejected, terminal::escape::escape};
 use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction};
 
 /// Maximum number of lines in a transaction, not counting comments and empty lines.

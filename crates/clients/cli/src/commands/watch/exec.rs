@@ -19,7 +19,7 @@ use tokio::{
 use super::kind;
 use crate::{
     commands::lock::program::Program,
-    interrupt::cannot_wait,
+    process::interrupt::cannot_wait,
     terminal::{console::Console, escape::escape, text::counted},
 };
 use client::{

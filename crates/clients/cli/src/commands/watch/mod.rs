@@ -18,11 +18,12 @@ use tokio::time::sleep;
 
 use self::exec::{CommandQueue, CommandRunner};
 use crate::{
-    args::{Bytes, bytes},
-    connect::connect,
-    exit::Exit,
-    interrupt::unless_interrupted,
-    settings::Settings,
+    cluster::connect::connect,
+    input::{
+        args::{Bytes, bytes},
+        settings::Settings,
+    },
+    process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{console::Console, escape::escape, text::precise_size},
 };
 use client::{

@@ -8,11 +8,11 @@
 use std::{collections::BTreeSet, sync::Mutex};
 
 use crate::{
+    cluster::folders::folders_of,
     files::{
         names::last_part,
         walk::{LocalFile, WalkEntry},
     },
-    folders::folders_of,
 };
 
 /// The files seen before and during the upload, each with how far the upload got with it.

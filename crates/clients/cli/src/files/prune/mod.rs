@@ -28,8 +28,8 @@ use std::sync::{Arc, Mutex};
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use crate::{
-    exclude::Exclude,
     files::{
+        exclude::Exclude,
         mounts::{MountTable, MountTracker},
         report::{TransferReport, is_fatal},
         unstored::UnstoredFiles,

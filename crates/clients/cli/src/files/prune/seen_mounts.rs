@@ -15,7 +15,7 @@ use client::home;
 use serde::{Deserialize, Serialize};
 
 use super::local::has_files;
-use crate::{exclude::Exclude, files::mounts::resolve};
+use crate::files::{exclude::Exclude, mounts::resolve};
 
 /// The name of the record in the user's state directory.
 const RECORD_NAME: &str = "sync-mounts.json";

@@ -11,10 +11,7 @@ use super::{
     queue::{ChangeKind, DuePath, Finding},
     watcher::is_denied,
 };
-use crate::{
-    exclude::Exclude,
-    files::{by_age, walk::LocalFile},
-};
+use crate::files::{by_age, exclude::Exclude, walk::LocalFile};
 
 /// The present state of a changed path.
 pub struct Inspection {

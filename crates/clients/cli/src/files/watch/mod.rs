@@ -34,15 +34,15 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::{
-    bucket_hint,
-    exclude::Exclude,
     files::{
+        exclude::Exclude,
         mounts::MountTable,
         prune::{DeletionEvidence, KeyPruner, SyncHistory, WithheldKeys, has_files},
         report::{TransferAction, TransferReport},
         send::FileSender,
         walk::{LocalFile, Walk, WalkEntry},
     },
+    messages::bucket_hint,
     terminal::{console::Console, files_bar::FilesBar, text::counted},
 };
 use client::{Client, Error, Kind};

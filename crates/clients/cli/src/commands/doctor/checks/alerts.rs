@@ -6,11 +6,11 @@ use rules::health::{Condition, Effect};
 
 use super::failover::CHECK as FAILOVER;
 use crate::{
-    alerts::{has_effect, headline},
     commands::doctor::{
         facts::Facts,
         finding::{CheckState, Finding},
     },
+    messages::alerts::{has_effect, headline},
 };
 
 const CHECK: &str = "alerts";

@@ -11,11 +11,11 @@ use rules::{
 
 use super::alert_mapping::{Advice, AlertMapping, ClusterFinding};
 use crate::{
+    cluster::lost_blobs,
     commands::{
         doctor::{facts::Facts, finding::Finding},
         status::disk_usage,
     },
-    lost_blobs,
     terminal::text::{age, counted},
 };
 use client::{
@@ -45,7 +45,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
 
     let mut view = ClusterView::of(survey);
     if let Some(Ok(listed)) = &facts.cluster.alerts {
-        view.verdict = crate::alerts::with_outcomes(view.verdict, &listed.alerts);
+        view.verdict = crate::messages::alerts::with_outcomes(view.verdict, &listed.alerts);
     }
     let members: Vec<&MemberView> = view.members.iter().filter(|member| member.status.is_some()).collect();
 

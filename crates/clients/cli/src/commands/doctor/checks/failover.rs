@@ -13,8 +13,8 @@ use rules::health::Condition;
 use super::alert_mapping::{Advice, AlertMapping, ClusterFinding};
 use crate::{
     commands::doctor::{facts::Facts, finding::Finding},
-    failover::describe,
     json_output::FailoverStatus,
+    messages::failover::describe,
 };
 
 pub const CHECK: &str = "failover";
@@ -185,7 +185,7 @@ mod tests {
             checks::fixtures::{board, pi3},
             finding::CheckState,
         },
-        failover::status_lines,
+        messages::failover::status_lines,
     };
 
     fn judge(facts: &Facts) -> Vec<Finding> {

@@ -1,7 +1,7 @@
 //! Suggests a trash for buckets with pictures. That is no fault, so it does not change the exit code.
 
 use super::alert_mapping::ClusterFinding;
-use crate::{commands::doctor::facts::Facts, undo::trash_command};
+use crate::{commands::doctor::facts::Facts, messages::undo::trash_command};
 
 pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     let finding = |name: &String| {

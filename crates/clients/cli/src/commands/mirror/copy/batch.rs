@@ -26,7 +26,7 @@ use crate::commands::mirror::{
     machine::{STAGED_MAX_BYTES, cannot_stage, temp_dir_in_memory},
     remote::{FileVerdict, RcloneResult, Remote, RemoteAccess, UploadSource},
 };
-use crate::{files::report::is_fatal, lost_blobs};
+use crate::{cluster::lost_blobs, files::report::is_fatal};
 use client::{Client, Error, Folder, WallTime};
 
 /// Sends files from the cluster to a remote. Several calls of `send` may be in progress at once.

@@ -23,9 +23,9 @@ use crate::commands::mirror::{
     machine::{cannot_stage, now_ms},
     remote::common::rclone_log::{FileVerdict, RcloneResult, UploadSource, is_name_forbidden},
 };
-use crate::{
+use crate::files::{
     exclude::Exclude,
-    files::walk::{Walk, WalkEntry},
+    walk::{Walk, WalkEntry},
 };
 use client::Error;
 

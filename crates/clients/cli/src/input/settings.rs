@@ -9,8 +9,10 @@ use discovery::{BadPeer, Peer, parse_peers};
 use serde::Deserialize;
 
 use crate::{
-    args::{Global, parse_duration},
-    encoding::{decode, lookalike},
+    input::{
+        args::{Global, parse_duration},
+        encoding::{decode, lookalike},
+    },
     local_node::socket,
     terminal::console::Format,
 };

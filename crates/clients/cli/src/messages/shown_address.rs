@@ -9,7 +9,7 @@ use std::time::Duration;
 use discovery::{Peer, Scope};
 use tokio::{net::TcpStream, time::timeout};
 
-use crate::settings::Settings;
+use crate::input::settings::Settings;
 use client::view::{ClusterView, MemberView};
 
 /// Longest wait for a connection within this machine, which a firewall may drop.

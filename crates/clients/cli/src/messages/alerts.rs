@@ -7,9 +7,9 @@ use proto::v1::{Alert, ListAlertsResponse};
 use rules::health::{Condition, Effect};
 
 use crate::{
+    input::settings::Settings,
     json_output,
     local_node::socket,
-    settings::Settings,
     terminal::text::{clean, timestamp},
 };
 

@@ -6,7 +6,7 @@ use discovery::Peer;
 use proto::v1::StatusResponse;
 use tokio::time::{Instant, sleep};
 
-use crate::{connect::connect_unchecked, local_node::socket, settings::Settings};
+use crate::{cluster::connect::connect_unchecked, input::settings::Settings, local_node::socket};
 use client::{
     Client, ClusterId, Error, Kind, Survey, admission, explain, matches_cluster, view::ClusterView,
 };

@@ -6,9 +6,9 @@ use client::{AddressCache, Client, Error, Login, Logins, Targets, admission, fin
 use proto::v1::Reason;
 
 use crate::{
+    cluster::refusal::record_local_login,
+    input::settings::Settings,
     local_node::socket,
-    refusal::record_local_login,
-    settings::Settings,
     terminal::{console::Console, prompt, text::clean},
 };
 

@@ -4,7 +4,7 @@ use std::io::{Write as _, stderr};
 
 use client::Client;
 
-use crate::{settings::Settings, terminal::console::Console};
+use crate::{input::settings::Settings, terminal::console::Console};
 
 /// Returns to the beginning of the line, and erases the progress bar there. The bar draws itself again.
 const ERASE_LINE: &str = "\r\x1b[2K";

@@ -9,7 +9,7 @@ use proto::v1::Reason;
 use tokio::time::sleep;
 
 use crate::{
-    survey::{SURVEY_TIMEOUT, silent_members, survey_all},
+    cluster::survey::{SURVEY_TIMEOUT, silent_members, survey_all},
     terminal::escape::escape,
 };
 use client::{Client, Error, Kind, Meta, Progress, Sink, view::ClusterView};

@@ -13,8 +13,8 @@ use client::{Client, Error, WallTime};
 use proto::v1::Bucket;
 
 use crate::{
-    disk_space,
-    folders::{bucket_of, buckets, buckets_for_hint},
+    cluster::folders::{bucket_of, buckets, buckets_for_hint},
+    messages::disk_space,
     terminal::{
         console::Console,
         escape::escape,

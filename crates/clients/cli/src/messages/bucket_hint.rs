@@ -8,7 +8,7 @@ use proto::v1::{Bucket, WhenFull};
 use rules::media;
 
 use crate::{
-    folders::{bucket_of, buckets_for_hint, cameras_for_hint},
+    cluster::folders::{bucket_of, buckets_for_hint, cameras_for_hint},
     terminal::{console::Console, program::program, text::span},
 };
 

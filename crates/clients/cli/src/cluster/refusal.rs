@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::{Error, Kind, Login, Logins, Reason, admission, web_port_error};
 use rustix::fs::{Access, access};
 
-use crate::{local_node::socket, settings::Settings};
+use crate::{input::settings::Settings, local_node::socket};
 
 /// How long a message waits for this board's node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
