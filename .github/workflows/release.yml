@@ -1,4 +1,4 @@
-# Builds, tests and publishes the version that a tag names. docs/releasing.md has the settings that it needs.
+# Builds, tests and publishes the version that a tag names. docs/internals/releasing.md has the settings that it needs.
 name: Release
 
 on:
@@ -57,7 +57,7 @@ jobs:
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
         run: |
-          : "${SIGNING_KEY:?this secret is missing in the environment release; see docs/releasing.md}"
+          : "${SIGNING_KEY:?this secret is missing in the environment release; see docs/internals/releasing.md}"
           mkdir --mode 700 "$KEYS"
           printenv SIGNING_KEY | gpg --homedir "$KEYS" --batch --import
       - run: cargo xtask release --tag "$GITHUB_REF_NAME" --url "$APT_URL" --keys "$KEYS" --out target/candidate

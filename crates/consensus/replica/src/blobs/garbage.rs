@@ -4,7 +4,7 @@
 //! apply releases a reference to it, or when it has arrived and got no key in time. A *collection* checks the
 //! candidates after a `collect` log entry, and each stays one until it is removed or has a reference.
 //!
-//! The list only says where to look: it never permits a removal (rule 18 in `docs/safety.md`).
+//! The list only says where to look: it never permits a removal (rule 18 in `docs/internals/safety.md`).
 
 use std::{collections::BTreeSet, mem};
 

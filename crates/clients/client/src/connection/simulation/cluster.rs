@@ -1,6 +1,6 @@
 //! The state of the scripted boards: who runs, who leads, and which writes were executed.
 //!
-//! The boards share one state, so Raft is not simulated. Sessions follow rule 16 of `docs/safety.md`.
+//! The boards share one state, so Raft is not simulated. Sessions follow rule 16 of `docs/internals/safety.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -4,7 +4,7 @@
 //! 256 *folders*, by the first byte of their hashes. A folder is *complete* if it lacks no referenced blob.
 //!
 //! No lock here is held during work on the disk, so apply and the engine never wait for blobs (rules 5 and 18
-//! in `docs/safety.md`).
+//! in `docs/internals/safety.md`).
 
 use std::{
     collections::BTreeSet,

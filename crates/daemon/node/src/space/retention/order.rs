@@ -1,4 +1,4 @@
-//! The order in which files and trash entries are deleted when space is short (rule 22 in `docs/safety.md`).
+//! The order in which files and trash entries are deleted when space is short (rule 22 in `docs/internals/safety.md`).
 //!
 //! The first step, reclaiming data that is already deleted, is part of the eviction target (`space`). The
 //! others are the [`STEPS`] here. An *entry* is a trash entry; its bytes are *live* if a key or an upload has

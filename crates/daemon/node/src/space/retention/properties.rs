@@ -1,4 +1,4 @@
-//! Checks rules 20 and 22 of `docs/safety.md` under seeded random histories: a camera, files that are too
+//! Checks rules 20 and 22 of `docs/internals/safety.md` under seeded random histories: a camera, files that are too
 //! large, an album that grows and shrinks, other files that fill the disks, slow disks, users who delete,
 //! copy and move pictures, restarts, new leaders, replaced boards and failed writes. Each board runs the real
 //! retention task (`cluster`).

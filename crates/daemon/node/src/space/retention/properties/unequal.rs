@@ -1,4 +1,4 @@
-//! Checks that one board's disk does not delete the history of all (rule 20 in `docs/safety.md`), under
+//! Checks that one board's disk does not delete the history of all (rule 20 in `docs/internals/safety.md`), under
 //! seeded random histories: unequal cards, other files, an album, boards that are off, boot from another card
 //! or are replaced, new leaders, and failed writes.
 //!
