@@ -1,6 +1,6 @@
 # What the owner of a cluster has to act on. Each alert says what to do next.
 #
-# Name this file under rule_files in prometheus.yml. docs/monitoring.md in the repository explains the rest and what each figure means.
+# Name this file under rule_files in prometheus.yml. docs/monitoring.md in the repository explains the rest, and /metrics what each figure means.
 # Several boards report the same thing; `max` makes that one alert, which keeps firing when the leader changes.
 groups:
   # The conditions of `rusty-kv alerts`. The nodes judge them; docs/alerts.md has the thresholds.

@@ -166,12 +166,12 @@ async fn metrics_track_events() {
         families.remove("rusty_kv_alert");
         families
     };
-    let page = unconditional(page_names().collect());
+    let stable = unconditional(stable_names());
     let all = eventually(
         20,
-        "the leader of a closed cluster exports exactly the documented metrics",
+        "the leader of a closed cluster exports exactly the stable metrics",
         || monitored[leader].metrics(),
-        |response| unconditional(response.families()) == page,
+        |response| unconditional(response.families()) == stable,
     )
     .await;
     lint(&all.body);
@@ -297,16 +297,11 @@ fn lint(metrics: &str) {
     );
 }
 
-/// The names of the metrics in the documentation's table.
-fn page_names() -> impl Iterator<Item = String> {
-    let page = fs::read_to_string(root().join("docs/monitoring.md")).expect("the page is there");
-    let names: Vec<String> = page
-        .lines()
-        .filter_map(|line| {
-            line.strip_prefix("| `rusty_kv_")?.split('`').next().map(|name| format!("rusty_kv_{name}"))
-        })
-        .collect();
-    names.into_iter()
+/// The names of the metrics that users may rely on. Each is the first word of a line in the server's list.
+fn stable_names() -> BTreeSet<String> {
+    let path = root().join("crates/daemon/server/tests/server/stable_metrics.txt");
+    let list = fs::read_to_string(path).expect("the list is there");
+    list.lines().filter_map(|line| line.split(' ').next()).map(String::from).collect()
 }
 
 fn root() -> PathBuf {

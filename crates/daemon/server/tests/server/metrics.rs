@@ -1,5 +1,4 @@
-//! The documentation, the alerts and the dashboard name only metrics that exist. `UPDATE_METRICS=1` rewrites
-//! the table in the documentation.
+//! Metrics keep their names, and the alerts and the dashboard name only metrics that exist.
 
 use std::{
     collections::BTreeSet,
@@ -9,24 +8,21 @@ use std::{
 
 use node::monitoring::metrics::{FAMILIES, Family, Kind};
 
-const TABLE_HEAD: &str = "| name | type | labels | what |\n|---|---|---|---|\n";
+/// The metrics that users may rely on, one on each line: its name, its type and its labels. Lines are only
+/// ever added. An end-to-end test checks that a node exports all of them.
+const STABLE_METRICS: &str = include_str!("stable_metrics.txt");
 
 #[test]
-fn the_page_has_the_table_of_all_metrics() {
-    let path = packaging().join("../docs/monitoring.md");
-    let page = fs::read_to_string(&path).unwrap();
-    let (prose, table) = page.split_once(TABLE_HEAD).expect("the page ends with the table");
-    let generated: String = FAMILIES.iter().map(row).collect();
+fn metrics_keep_their_names_types_and_labels() {
+    let stable: BTreeSet<String> = STABLE_METRICS.lines().map(String::from).collect();
+    let exported: BTreeSet<String> = FAMILIES.iter().map(signature).collect();
+    assert_eq!(exported.len(), FAMILIES.len(), "a metric is defined twice");
 
-    if std::env::var_os("UPDATE_METRICS").is_some() {
-        fs::write(&path, format!("{prose}{TABLE_HEAD}{generated}")).unwrap();
-        return;
-    }
-    assert!(
-        table == generated,
-        "{} is out of step: run this test with UPDATE_METRICS=1 and look at the difference",
-        path.display()
-    );
+    let lost: Vec<&String> = stable.difference(&exported).collect();
+    assert!(lost.is_empty(), "users' queries rely on these metrics, which were changed or removed: {lost:?}");
+
+    let added: Vec<&String> = exported.difference(&stable).collect();
+    assert!(added.is_empty(), "add these new metrics to stable_metrics.txt: {added:?}");
 }
 
 #[test]
@@ -59,10 +55,10 @@ fn each_alert_says_what_is_wrong_and_what_to_do() {
     }
 }
 
-/// Formats a metric as a row of the table in the documentation.
-fn row(family: &Family) -> String {
-    let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
-    format!("| `{}` | {} | {} | {} |\n", family.name, family.kind, labels.join(", "), family.help)
+/// Formats a metric as a line of [`STABLE_METRICS`].
+fn signature(family: &Family) -> String {
+    let labels = family.labels.join(" ");
+    format!("{} {} {labels}", family.name, family.kind).trim_end().to_owned()
 }
 
 /// The names under which the samples of a metric are stored.

@@ -336,7 +336,7 @@ pub static FAMILIES: [Family; 42] = [
         name: "rusty_kv_bucket_bytes",
         kind: Kind::Gauge,
         labels: &["bucket"],
-        help: "Their total size.",
+        help: "The total size of the values in a bucket with rules.",
         read: |snapshot| snapshot.buckets(|usage| usage.bytes),
     },
     Family {
@@ -350,7 +350,7 @@ pub static FAMILIES: [Family; 42] = [
         name: "rusty_kv_bucket_deleted_bytes_total",
         kind: Kind::Counter,
         labels: &["bucket"],
-        help: "Their total size.",
+        help: "The total size of the values that the rules of a bucket have deleted since it got them.",
         read: |snapshot| snapshot.buckets(|usage| usage.retired_bytes),
     },
     Family {

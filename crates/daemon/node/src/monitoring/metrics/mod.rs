@@ -3,7 +3,7 @@
 //! - All values are read when they are requested. Between requests a metric costs an addition whenever
 //!   something is counted: no task wakes up and no file is touched.
 //! - The names never change, because alerts, dashboards and people's own queries rely on them. [`FAMILIES`]
-//!   is the only list; docs/monitoring.md is generated from it.
+//!   defines them, and its help texts are their only documentation.
 //! - Callers are not authenticated. So the node listens only where the configuration says, and reveals no key
 //!   and no value.
 //!
