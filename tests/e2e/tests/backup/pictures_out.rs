@@ -1,4 +1,4 @@
-//! Runs the commands of the page "Get your pictures out".
+//! Runs the commands of "Get your pictures out" in docs/backup.md.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use e2e::{Cluster, binary, require_root, web::Program};
 
-const PAGE: &str = include_str!("../../../../docs/get-pictures-out.md");
+const PAGE: &str = include_str!("../../../../docs/backup.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
@@ -16,11 +16,13 @@ async fn each_way_gives_the_files_with_their_times() {
     let home = cluster.path().to_owned();
     let card = cluster.nodes[0].data_dir().to_str().unwrap().to_owned();
 
-    let page = PAGE
+    let section = PAGE.split("\n## ").find(|section| section.starts_with("Get your pictures out"));
+    let section = section
+        .expect("the page has this heading")
         .replace("sudo ", "env ")
         .replace("/mnt/usb/home", "usb")
         .replace("/mnt/card/var/lib/rusty-kv", &card);
-    let blocks: Vec<&str> = page.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
+    let blocks: Vec<&str> = section.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
     let [from_cluster, from_backup, start_node, from_card, all_from_card] = blocks[..] else {
         panic!("{blocks:?}")
     };

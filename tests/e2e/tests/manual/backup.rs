@@ -16,7 +16,8 @@ const SKIPPED: &[&str] = &["systemctl enable --now", "journalctl "];
 fn pictures_come_back_on_new_boards() {
     in_sandbox(async || {
         let mut old = super::cluster("manual-backup", 1).await;
-        let page = Page::read("backup.md");
+        // `backup::pictures_out` runs that section.
+        let page = Page::read_without("backup.md", "Get your pictures out");
         let mut board = Terminal::on_board(&page, &old.nodes[0]);
         board.substitute("DIR", "/run/usb/home");
         board.run("rusty-kv camera add front; rusty-kv bucket create docs; rusty-kv set docs/tax.ods right");

@@ -21,6 +21,13 @@ impl Page {
         Page::parse(&repository_file(&format!("docs/{name}")))
     }
 
+    /// Reads a page, and leaves out the section with this heading.
+    pub fn read_without(name: &str, heading: &str) -> Page {
+        let text = repository_file(&format!("docs/{name}"));
+        let section = text.split("\n## ").find(|section| section.starts_with(heading));
+        Page::parse(&text.replace(section.expect("the page has this heading"), ""))
+    }
+
     /// Adds the commands of a section of another page, to which this one sends its reader.
     pub fn with_section(mut self, name: &str, heading: &str) -> Page {
         let text = repository_file(&format!("docs/{name}"));

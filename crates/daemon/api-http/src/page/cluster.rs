@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(seen("cams/front/", 1)[6..], ["camera-refused", "camera-silent", "camera-clock-wrong"]);
     }
 
-    /// docs/home-assistant.md declares these fields stable.
+    /// docs/http.md#stable-fields declares these fields stable.
     #[test]
     fn stable_fields_keep_their_names_and_types() {
         let cluster = ClusterSummary {
