@@ -1,7 +1,7 @@
 //! `cargo xtask dist`: makes the Debian packages of one architecture in `dist` in the target directory.
 //!
-//! cargo-deb packs programs that are already built. The manifests of `crates/daemon/server`, `crates/clients/cli` and `crates/clients/python`
-//! list the contents of each package.
+//! cargo-deb packs programs that are already built. The manifests of `crates/daemon/server`,
+//! `crates/clients/cli` and `crates/clients/python` list the contents of each package.
 
 use std::env::consts;
 use std::fs;
@@ -13,6 +13,7 @@ use crate::cargo_tools::CARGO_DEB;
 use crate::jobs;
 use crate::manuals;
 use crate::notices;
+use crate::packaged_manual;
 use crate::packages::{self, Package};
 use crate::python;
 use crate::release_build::{self, Compilers, DOCKER_BUILD, FIRST_BUILD_MINUTES, PROGRAMS, ReleaseBuild};
@@ -23,6 +24,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The crates that become packages.
 const CRATES: [&str; 3] = [PROGRAMS[0], PROGRAMS[1], python::CRATE];
 const PYTHON_PACKAGE: &str = "python3-rusty-kv";
+/// Where the manifest of the command line expects the manual, relative to the programs.
+const MANUAL_PAGES: &str = "manual/pages";
 
 pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     if consts::OS != "linux" || !matches!(consts::ARCH, "x86_64" | "aarch64") {
@@ -100,6 +103,7 @@ pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
 
     build.run()?;
     write_notices(build.arch, &build.programs_dir())?;
+    packaged_manual::write(&build.programs_dir().join(MANUAL_PAGES))?;
     pack(build.arch, &build.target_dir(), &["--target", build.arch.triple()], dist)?;
 
     if links_other_libraries(build) {
@@ -120,6 +124,7 @@ pub fn for_tests(profile: Profile) -> Result<(), String> {
     let (target_dir, programs) = collect_programs(profile)?;
     manuals::write(Arch::host(), &programs)?;
     write_notices(Arch::host(), &programs)?;
+    packaged_manual::write(&programs.join(MANUAL_PAGES))?;
     pack(Arch::host(), &target_dir, &["--fast"], &test_dir(profile))
 }
 

@@ -30,6 +30,7 @@ mod nextest;
 mod nodes;
 mod notices;
 mod npm;
+mod packaged_manual;
 mod packages;
 mod pictures;
 mod push_images;

@@ -91,7 +91,7 @@ fn pages_show_their_examples() {
     }
 }
 
-/// Otherwise a build in Docker fails at its very end, when it packs the manual.
+/// Otherwise a build in Docker fails at its very end, when it packs these files.
 #[test]
 fn docker_gets_every_packaged_file() {
     let read = |name: &str| fs::read_to_string(docs().join("..").join(name)).unwrap();
@@ -101,7 +101,7 @@ fn docker_gets_every_packaged_file() {
     let manifests = read("crates/clients/cli/Cargo.toml") + &read("crates/daemon/server/Cargo.toml");
     let packaged: Vec<&str> =
         manifests.split("[\"../../../").skip(1).filter_map(|rest| rest.split('"').next()).collect();
-    assert!(packaged.contains(&"docs/*.md"), "the manual is in no package: {packaged:?}");
+    assert!(packaged.contains(&"packaging/deb/copyright"), "the search missed a file: {packaged:?}");
 
     for file in packaged {
         let is_included = included.iter().any(|path| Path::new(file).starts_with(path));
