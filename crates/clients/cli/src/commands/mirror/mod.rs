@@ -1,9 +1,10 @@
 //! `mirror`: keeps copying new files to another site. We decide what to send, and rclone sends it.
 //!
-//! The top layer is the commands: [`election`] runs a mirror, and `adopt`, `check` and `list` are
-//! subcommands. They may use every layer. [`copy`] decides what to send and what counts as proof. Below it,
-//! [`remote`] stores, looks up and reads files, and hides the two ways to drive rclone. [`machine`] is at the bottom.
-//! No import runs upward, which `crates/dev/xtask/tests/architecture.rs` checks.
+//! The top layer is the commands: [`main_loop`] runs a mirror, whose [`election`] decides which board sends,
+//! and `adopt`, `check` and `list` are subcommands. They may use every layer. [`copy`] decides what to send
+//! and what counts as proof. Below it, [`remote`] stores, looks up and reads files, and hides the two ways to
+//! drive rclone. [`machine`] is at the bottom. No import runs upward, which
+//! `crates/dev/xtask/tests/architecture.rs` checks.
 
 mod adopt;
 mod args;
@@ -12,8 +13,10 @@ mod copy;
 mod election;
 mod list;
 mod machine;
+mod main_loop;
 mod open;
 mod remote;
+mod settings;
 
 use serde_json::json;
 
@@ -29,7 +32,7 @@ pub use list::unmatched_prefix;
 /// Runs a subcommand, or the mirror itself if none is given.
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match &args.command {
-        None => election::run(args, settings, console).await,
+        None => main_loop::run(args, settings, console).await,
         Some(MirrorCommand::List) => list::run(&connect(settings).await?, console).await,
         Some(MirrorCommand::Check(args)) => {
             let command = async |audit: Audit<'_>, stored| check::run(args, audit, stored, console).await;

@@ -6,8 +6,8 @@ use proto::v1::{Mirror, MirrorSettings};
 
 use super::{
     copy::{audit::Audit, record},
-    election::fingerprint_of,
     remote::{Remote, is_refused, with_retries},
+    settings::fingerprint_of,
 };
 use crate::{
     cluster::connect::connect,
