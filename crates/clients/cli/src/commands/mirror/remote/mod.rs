@@ -1,5 +1,5 @@
 //! Stores, looks up and reads files at the *remote*, rclone's destination, as far as this board's credential
-//! allows. Only [`Remote`] chooses how to drive rclone: by [`runs`], or through the daemon [`rcd`].
+//! allows. Only [`Remote`] chooses the [`Driver`] of rclone: [`runs`], or the daemon [`rcd`].
 //!
 //! A *marker* is the file that identifies the mirror's copy. A *probe* is a small test file, which is written
 //! where the credential may not look names up.
@@ -65,12 +65,19 @@ pub enum RemoteAccess {
 /// are absent.
 pub type Lookups = HashMap<String, Result<i64, String>>;
 
+/// The way in which rclone is driven for a destination.
+enum Driver {
+    /// Each request is one run of rclone. This is for every destination but a file server or a local disk.
+    Runs,
+    /// A session with the daemon makes the requests to a file server or a local disk. Runs remain for the
+    /// writes of a credential that may not look names up, and for a read that has failed in the session.
+    Rcd { session: Box<Session>, part_writer: PartWriter },
+}
+
 /// A destination, with the access that this board has to it.
 pub struct Remote {
     rclone: Rclone,
-    /// Takes the place of most runs of rclone; `None` unless the destination is a file server or a local disk.
-    session: Option<Session>,
-    part_writer: PartWriter,
+    driver: Driver,
     access: Cell<RemoteAccess>,
     /// The name of the `crypt` remote, if anybody has its key.
     weak_remote: Option<String>,
@@ -95,15 +102,13 @@ impl Remote {
         }
 
         let server = destination.file_server;
-        let session = (server.is_some() || rclone.disk.is_some())
-            .then(|| Session::new(rclone.root(), rclone.command(), rclone.disk.clone(), server));
-        Ok(Remote {
-            rclone,
-            session,
-            part_writer: PartWriter::default(),
-            access: RemoteAccess::Read.into(),
-            weak_remote: destination.weak_remote,
-        })
+        let driver = if server.is_some() || rclone.disk.is_some() {
+            let session = Session::new(rclone.root(), rclone.command(), rclone.disk.clone(), server);
+            Driver::Rcd { session: Box::new(session), part_writer: PartWriter::default() }
+        } else {
+            Driver::Runs
+        };
+        Ok(Remote { rclone, driver, access: RemoteAccess::Read.into(), weak_remote: destination.weak_remote })
     }
 
     /// Fails if anybody has the encryption key. No file of the cluster may be sent then, but the copy may be
@@ -121,10 +126,10 @@ impl Remote {
         ))
     }
 
-    /// Checks the destination, and returns its session if it has one.
-    async fn session(&self) -> Result<Option<&Session>, Error> {
+    /// Checks the destination, and returns its driver.
+    async fn checked_driver(&self) -> Result<&Driver, Error> {
         self.rclone.check_destination().await?;
-        Ok(self.session.as_ref())
+        Ok(&self.driver)
     }
 
     /// Runs `check` on the destination's disk. Always succeeds for a destination on another machine.
@@ -180,32 +185,36 @@ impl Remote {
             }
         }
         // This is also the fallback if rclone does not start with `ADD`.
-        match self.session().await? {
-            Some(session) => Box::pin(self.part_writer.write(session, source)).await,
-            None => self.rclone.copy(WRITE_UNCHECKED, source).await,
+        match self.checked_driver().await? {
+            Driver::Runs => self.rclone.copy(WRITE_UNCHECKED, source).await,
+            Driver::Rcd { session, part_writer } => Box::pin(part_writer.write(session, source)).await,
         }
     }
 
     /// Looks the name up and writes the file in one step, where that saves requests. `None` means that the
     /// caller must use `look_up` and `write` instead.
     pub async fn write_if_free(&self, file: &Path, name: &str) -> Result<Option<FileVerdict>, Error> {
-        if self.session.is_some() {
-            return Ok(None);
+        match self.driver {
+            Driver::Runs => {
+                let run = self.rclone.write_if_free(file, name).await?;
+                Ok(run.verdict(&file.file_name().unwrap_or_default().to_string_lossy()))
+            }
+            Driver::Rcd { .. } => Ok(None),
         }
-        let run = self.rclone.write_if_free(file, name).await?;
-        Ok(run.verdict(&file.file_name().unwrap_or_default().to_string_lossy()))
     }
 
     /// Deletes the temporary files that interrupted transfers have left on a file server or a disk.
     pub async fn delete_stale_parts(&self) -> Result<(), Error> {
-        let Some(session) = self.session().await? else { return Ok(()) };
-        Box::pin(self.part_writer.delete_stale_parts(session)).await
+        match self.checked_driver().await? {
+            Driver::Runs => Ok(()),
+            Driver::Rcd { session, part_writer } => Box::pin(part_writer.delete_stale_parts(session)).await,
+        }
     }
 
     /// Reads and hashes a file. `expected_bytes` only decides whether a session's other requests wait meanwhile.
     pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<ReadOutcome, Error> {
         // The session does not say why a read has failed, so a run of rclone repeats it then.
-        if let Some(session) = self.session().await?
+        if let Driver::Rcd { session, .. } = self.checked_driver().await?
             && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
         {
             return Ok(ReadOutcome::Hash(hash));
@@ -216,18 +225,18 @@ impl Remote {
     /// Downloads at most [`LOOKUP_NAMES_MAX`] files into `folder`, if that is cheaper than reading each. The
     /// caller must `read` those that do not arrive.
     pub async fn prefetch(&self, names: &[String], folder: &Path) -> Result<(), Error> {
-        if names.len() > 1 && self.session.is_none() {
+        if names.len() > 1 && matches!(self.driver, Driver::Runs) {
             self.rclone.fetch(names, folder).await
         } else {
             Ok(())
         }
     }
 
-    /// Like [`Rclone::look_up`], but through the session if there is one.
+    /// Like [`Rclone::look_up`], but with this destination's driver.
     async fn look_up_group(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
-        match self.session().await? {
-            Some(session) => Box::pin(session.look_up(names)).await,
-            None => self.rclone.look_up(names).await,
+        match self.checked_driver().await? {
+            Driver::Runs => self.rclone.look_up(names).await,
+            Driver::Rcd { session, .. } => Box::pin(session.look_up(names)).await,
         }
     }
 
