@@ -17,6 +17,7 @@ use super::{
     copy::{
         audit::Audit,
         bucket::{is_outside_bucket, lacks_expected_files},
+        check_error::CheckError,
         worker::MirrorWorker,
     },
     election::{Candidate, Tenure},
@@ -176,8 +177,8 @@ impl<'a> MainLoop<'a> {
 
         // Let the current transfers finish, and save the position.
         worker.stop();
-        let _sent_again_otherwise =
-            timeout(STOP_TIMEOUT, async { work.await.and(worker.save().await) }).await;
+        let finish = async { work.await.and(worker.save().await.map_err(CheckError::into_error)) };
+        let _sent_again_otherwise = timeout(STOP_TIMEOUT, finish).await;
         Ok(reason)
     }
 
@@ -187,7 +188,7 @@ impl<'a> MainLoop<'a> {
             sleep(BUCKET_POLL_PERIOD).await;
         }
         if !is_stray {
-            self.audit.check_as_worker().await?;
+            self.audit.check_as_worker().await.map_err(CheckError::into_error)?;
         }
         Ok(MirrorWorker::new(self.audit, self.audit.stored().await?, is_stray, self.console))
     }

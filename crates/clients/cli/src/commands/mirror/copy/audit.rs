@@ -10,6 +10,7 @@ use rustix::system::uname;
 
 use super::{
     bucket::has_files,
+    check_error::CheckError,
     compare::{Comparison, find},
     names::{fallback_name, is_folder, name_of_file},
     position::covers,
@@ -28,8 +29,8 @@ use client::{Client, Error, Kind};
 
 /// Each board looks for the marker at least this often.
 pub const CHECK_PERIOD: Duration = Duration::from_hours(1);
-const OTHER_COPY: &str = "this machine does not find the mirror's copy: the remote was emptied or exchanged, or the \
-                          settings lead elsewhere";
+pub(super) const OTHER_COPY: &str = "this machine does not find the mirror's copy: the remote was emptied or \
+                                     exchanged, or the settings lead elsewhere";
 
 /// The checks of one mirror, against the remote as this board sees it.
 #[derive(Clone, Copy)]
@@ -89,7 +90,7 @@ impl Audit<'_> {
 
     /// Runs the check of the board that holds the lock, and fails if the remote is another copy. Also renews
     /// the marker when due, and deletes stale parts of interrupted uploads.
-    pub async fn check_as_worker(&self) -> Result<(), Error> {
+    pub async fn check_as_worker(&self) -> Result<(), CheckError> {
         self.remote.probe().await?;
         let stored = self.stored().await?;
         let Some(proof) = &stored.proof else { return Ok(()) };
@@ -112,7 +113,8 @@ impl Audit<'_> {
             proof.is_incomplete |= is_outdated;
             proof.has_matched |= has_matched;
         })
-        .await
+        .await?;
+        Ok(())
     }
 
     /// Writes a marker to the remote, and returns its `(copy_id, marked_ms)` for the caller to record. If
@@ -138,15 +140,12 @@ impl Audit<'_> {
         copy_id: u64,
         position: MirrorPosition,
         receipts: Vec<String>,
-    ) -> Result<(), Error> {
+    ) -> Result<(), CheckError> {
         sync_disks().await;
         let stored = self.stored().await?;
         if record::copy_id(&stored) != copy_id {
-            return Err(Error::new(
-                Kind::NotExecuted,
-                "the mirror has a new copy, and continues at its position",
-                "",
-            ));
+            let message = "the mirror has a new copy, and continues at its position";
+            return Err(CheckError::Failed(Error::new(Kind::NotExecuted, message, "")));
         }
 
         let has_sent = !receipts.is_empty();
@@ -155,7 +154,8 @@ impl Audit<'_> {
             let marker = stored.proof.as_ref().and_then(marker_name);
             if !self.remote.has_all(&Vec::from_iter(receipts.into_iter().chain(marker))).await? {
                 self.require_copy(&stored).await?;
-                return Err(remote_error("it lacks files that it has just accepted, so they are sent again"));
+                let why = "it lacks files that it has just accepted, so they are sent again";
+                return Err(CheckError::Failed(remote_error(why)));
             }
         } else if has_sent {
             self.require_copy(&stored).await?;
@@ -169,7 +169,8 @@ impl Audit<'_> {
             proof.has_matched |= has_sent;
             proof.is_uncertain |= !can_read;
         })
-        .await
+        .await?;
+        Ok(())
     }
 
     /// Reads a recent file back if that is due, and records the result. Fails if the file is lost or damaged.
@@ -233,10 +234,10 @@ impl Audit<'_> {
     ///
     /// A transfer may hide the marker, so the board is recorded as stray only by `check_as_spare`, which
     /// follows when its worker has ended.
-    async fn require_copy(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
+    async fn require_copy(&self, stored: &Mirror) -> Result<CopyIdentity, CheckError> {
         let identity = self.identify(stored).await?;
         if identity == CopyIdentity::Other {
-            return Err(self.other_copy());
+            return Err(CheckError::OtherCopy(self.other_copy()));
         }
         self.record_identity(stored, identity).await?;
         Ok(identity)
@@ -322,11 +323,6 @@ impl Audit<'_> {
         }
         Ok(files)
     }
-}
-
-/// Returns whether the error comes from [`Audit::other_copy`].
-pub fn is_other_copy(error: &Error) -> bool {
-    error.message == OTHER_COPY
 }
 
 /// Picks the newest file, but prefers a small recent one to a large one: a picture is cheaper to read than a

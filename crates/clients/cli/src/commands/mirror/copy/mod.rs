@@ -8,6 +8,7 @@
 pub mod audit;
 pub mod batch;
 pub mod bucket;
+pub mod check_error;
 pub mod compare;
 mod http_source;
 pub mod names;

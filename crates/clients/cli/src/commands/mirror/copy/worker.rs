@@ -29,8 +29,9 @@ use tokio::{
 
 use self::lanes::Lanes;
 use super::{
-    audit::{Audit, CHECK_PERIOD, is_other_copy},
+    audit::{Audit, CHECK_PERIOD},
     batch::BatchSender,
+    check_error::CheckError,
     position::{complete, newest_gap},
     proof::is_recent_file,
     record,
@@ -135,7 +136,7 @@ impl<'a> MirrorWorker<'a> {
     }
 
     /// Saves the position in the cluster if it has changed. A stray worker only syncs the local disks.
-    pub async fn save(&self) -> Result<(), Error> {
+    pub async fn save(&self) -> Result<(), CheckError> {
         if !self.is_changed.replace(false) {
             return Ok(());
         }
@@ -175,16 +176,13 @@ impl<'a> MirrorWorker<'a> {
     }
 
     /// Runs a check or a save, and fails only if that still fails when no file is in transit.
-    async fn retry_until_idle(&self, job: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
-        // Without lookups, a later save could not tell which files went to the other copy meanwhile.
-        let is_final = |error: &Error| is_other_copy(error) && !self.audit.remote.can_read();
-        let report = |error: &Error| {
-            // To rclone, an FTP folder that cannot be listed is empty.
-            let why =
-                if is_other_copy(error) { "the remote does not show the marker" } else { &error.message };
+    async fn retry_until_idle(&self, job: impl AsyncFn() -> Result<(), CheckError>) -> Result<(), Error> {
+        let is_final = |error: &CheckError| error.is_final(self.audit.remote.can_read());
+        let report = |error: &CheckError| {
+            let why = error.reason_for_delay();
             self.warn_once(why, &format!("cannot check the copy for now, but the transfer goes on: {why}"));
         };
-        Box::pin(self.lanes.retry_until_idle(job, is_final, report)).await
+        Box::pin(self.lanes.retry_until_idle(job, is_final, report)).await.map_err(CheckError::into_error)
     }
 
     /// Reads a sent file back whenever that is due. A failure is only printed, so that it does not stop new

@@ -7,8 +7,6 @@ use std::{pin::pin, time::Duration};
 
 use tokio::{sync::Mutex, time::timeout};
 
-use client::Error;
-
 /// How often a failed job is tried again beside a transfer. This outlasts a firewall's rate limit.
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 
@@ -28,12 +26,12 @@ impl Lanes {
     /// before the backlog's next batch, so no backlog puts a failure off for ever.
     ///
     /// An error for which `is_final` holds is returned at once. `report` gets those that delay the job.
-    pub async fn retry_until_idle(
+    pub async fn retry_until_idle<E>(
         &self,
-        job: impl AsyncFn() -> Result<(), Error>,
-        is_final: impl Fn(&Error) -> bool,
-        report: impl Fn(&Error),
-    ) -> Result<(), Error> {
+        job: impl AsyncFn() -> Result<(), E>,
+        is_final: impl Fn(&E) -> bool,
+        report: impl Fn(&E),
+    ) -> Result<(), E> {
         // The backlog comes first, so that new pictures go on beside its video. The future keeps its place
         // in the locks' queues between attempts.
         let mut both_lanes = pin!(async { (self.backlog.lock().await, self.new.lock().await) });
@@ -57,7 +55,7 @@ impl Lanes {
 mod tests {
     use std::cell::Cell;
 
-    use client::Kind;
+    use client::{Error, Kind};
     use tokio::time::{Instant, sleep};
 
     use super::*;
