@@ -1,5 +1,6 @@
-//! `mirror`: runs a mirror until the process is told to stop. The loop wins the [`election`](super::election),
-//! lets a *worker* send files for as long as it holds the lock, and starts over after a failure.
+//! `mirror`: runs a mirror until the process is told to stop. The loop waits to win the
+//! [`election`](super::election), lets a *worker* send files for as long as this process holds the mirror's
+//! lock, and starts over after a failure.
 //!
 //! A process is *stray* if it does not find the *marker*, the file that identifies the mirror's copy.
 //!

@@ -1,5 +1,15 @@
 //! Checks that the remote still holds the mirror's copy, and records the findings in the cluster.
 //!
+//! - Every board looks for the newest marker when its mirror starts, when it takes over, and once an hour.
+//!   The hourly check also renews the marker, if this board is the worker and a new one is due.
+//! - After sending files, the worker looks up the marker and one file of each transfer. The files count as
+//!   sent only if it finds them all. That costs 1 lookup for each transfer, and usually up to 3 more for each
+//!   minute in which files were sent. With the role `add`, such a minute costs 1 lookup and 1 refused upload.
+//! - A clone of the remote's disk may have the marker, but lack later files. So the worker also looks for the
+//!   newest sent file, unless that file is old enough to have expired.
+//! - Once a day, the worker downloads a recent file and compares its hash. If even the newest file has
+//!   expired, reading the marker is enough.
+//!
 //! A stray board is recorded for the alert `mirror-broken`, and changes neither the marker nor the position.
 //! See [`super`] for the terms.
 

@@ -1,5 +1,5 @@
-//! The error of a worker's check or save. Its variant, and never its text, says whether this board sees another
-//! copy than the mirror's. Pure.
+//! The error of a worker's check or save. Its variant, and never its text, says whether this board sees
+//! another copy than the mirror's. Pure.
 //!
 //! The *copy* is the mirror's files at the remote, and the *marker* is the file that identifies it.
 

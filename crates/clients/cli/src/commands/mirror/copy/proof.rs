@@ -1,6 +1,8 @@
 //! What a marker proves, and when a mirror counts as verified. Pure. See [`super`] for the terms.
 //!
-//! The worker writes a dated marker twice a day. Nothing that a stray board sends counts as sent.
+//! The worker writes a dated marker into `.rusty-kv-mirror-markers` twice a day, so that the newest one
+//! outlives a remote's rule that expires files after a day. A stray board's password may be mistyped, so
+//! nothing that it sends counts as sent.
 
 use std::time::Duration;
 

@@ -11,7 +11,11 @@
 //! `mirror-behind` from the saved position and the lock alone.
 //!
 //! An error ends the worker, and so cancels its transfers. Therefore a check, a save or a batch that fails
-//! while another file is in transit is tried again instead.
+//! while another file is in transit is tried again instead. Until the check or the save passes, no more files
+//! count as sent.
+//!
+//! While the remote rejects every file, the backlog's pause between attempts grows from 10 seconds to 5
+//! minutes. Each new picture is still tried at once, and a new large file within 10 seconds.
 
 mod lanes;
 

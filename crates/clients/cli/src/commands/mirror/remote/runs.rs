@@ -1,6 +1,8 @@
 //! Drives rclone by starting one process, a *run*, for each request. This reaches every service.
 //!
-//! No run lists a folder at the remote, so the cost does not grow with the copy.
+//! No run lists a folder at the remote, so the cost does not grow with the copy. Sending a picture takes up
+//! to 3 requests on S3, of which one is the upload. It takes 7 with rclone's `b2` backend, which logs in at
+//! each run. The checks in `copy::audit` come on top.
 
 use std::{
     collections::HashMap,

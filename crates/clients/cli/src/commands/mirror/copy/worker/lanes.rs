@@ -1,7 +1,8 @@
 //! Keeps a failed check from cancelling a transfer.
 //!
 //! A worker has two *lanes*, one for new files and one for the backlog. Each sends one batch at a time. A
-//! request may fail only because a lane is busy, as on a server that allows a single connection.
+//! request may fail only because a lane is busy, as on a server that allows a single connection. So a
+//! failed check is repeated every minute, and its failure counts only once the transfer has ended.
 
 use std::{pin::pin, time::Duration};
 

@@ -1,5 +1,11 @@
 //! Checks that the disk of a destination on this machine is mounted. Otherwise rclone would create the folder
-//! on the board's SD card.
+//! on the board's SD card. A mirror sends nothing if:
+//!
+//! - the disk is not mounted, although `/etc/fstab` lists it or the running mirror has seen it mounted;
+//! - the *marker*, the file that identifies the mirror's copy, is missing, and the folder does not exist, or
+//!   is below `/mnt` or `/media` but not on a mounted disk;
+//! - the marker is missing, and the folder is empty and on the system's disk, like a bare mount point. The
+//!   owner can accept such a folder with `mirror adopt`.
 
 use std::{
     fs,

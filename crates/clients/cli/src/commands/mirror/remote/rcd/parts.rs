@@ -1,9 +1,12 @@
 //! Writes to disks and to SFTP, SMB and FTP servers, where an interrupted transfer leaves the beginning of a
 //! file behind.
 //!
-//! A file is written as a *part* with a unique name, and is renamed when it is complete. If the server
-//! forbids that, the file is written *in place*, under its final name. Parts are the only files that a mirror
-//! deletes.
+//! A file is written as a *part* with a unique name, and is renamed when it is complete and its final name is
+//! still free. If the server forbids that, the file is written *in place*, under its final name. A rename is
+//! tried again after each start, and once a day.
+//!
+//! Parts are the only files that a mirror deletes. The hourly check deletes those that have not changed for
+//! an hour. It spares a part that is being written, whatever the server's clock says.
 //!
 //! In a nested `Result`, the inner error concerns one file, and the outer one ends the whole write.
 

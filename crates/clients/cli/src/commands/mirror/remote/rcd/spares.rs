@@ -3,6 +3,8 @@
 //!
 //! rclone opens a connection for each concurrent request, and then uses them all in rotation, so one picture
 //! a minute keeps them open. A server that limits its connections then refuses the house's other mirrors.
+//! So over FTP and SMB, the spare ones are closed once a single connection has been enough for 10 seconds.
+//! They stay open while a file is in transit, because only the end of the daemon closes them.
 
 use std::{cell::Cell, sync::Arc, time::Duration};
 

@@ -4,9 +4,10 @@
 //! picture.
 //!
 //! - SFTP has one turn, because firewalls limit its logins: `ufw limit ssh` allows five in 30 seconds, for
-//!   all boards of a house. A disk has one too.
+//!   all boards of a house. A disk has one too. A file above 1 MiB is large there, and so gets a second
+//!   connection.
 //! - FTP and SMB have several, because a file takes dozens of round trips there. A server that limits its
-//!   connections loses a turn with each one that it refuses.
+//!   connections loses a turn with each one that it refuses. A file above 12 MiB is large there.
 
 use std::cell::Cell;
 
