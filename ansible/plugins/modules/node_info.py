@@ -1,6 +1,9 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: MIT
-"""Facts about rusty-kv on a board: the packages, the node, and whether the running process is up to date."""
+"""Facts about rusty-kv on a board: the packages, the node, and whether the running process is up to date.
+
+The need for a restart follows from the running process, not from a handler, so an interrupted play cannot lose one.
+"""
 
 from __future__ import annotations
 
