@@ -3,6 +3,11 @@
 //!
 //! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do
 //!   with a test file, or with a picture whose reply was lost. Other bytes get a free name.
+//! - Sending the bytes of an older file confirms a guess of its content, but gives no right to change it.
+//!   Renaming or continuing that upload makes a copy, and DELE leaves the older file where it is.
+//! - From 64 KiB on, a file keeps its free name while it is continued, unless it reaches the size of the file
+//!   with the original name. Sending it again then stores it twice.
+//! - A STOR without REST always begins a new file.
 //! - A file whose client has left without the reply may be incomplete, so it always gets a free name.
 //! - So does a piece: a video that is shorter than it states, or a JPEG that cannot be judged.
 //! - APPE and REST *continue* a file, but only one that came on this connection. Interrupted uploads store
