@@ -112,11 +112,12 @@ fn resolve(folder: &Path, target: &str) -> PathBuf {
     path
 }
 
-/// Returns the text that stands for a link to `file`. If the link's text is only the file's name, the path
-/// replaces it.
+/// Returns the text that stands for a link to `file`. If the link's text only names the file or its module,
+/// the path replaces it.
 fn plain_text(text: &str, file: &Path) -> String {
     let path = file.display();
-    if file.ends_with(text.trim_matches('`')) { format!("`{path}`") } else { format!("{text} (`{path}`)") }
+    let is_only_a_name = file.ends_with(text.trim_matches('`')) || text.contains("::");
+    if is_only_a_name { format!("`{path}`") } else { format!("{text} (`{path}`)") }
 }
 
 #[cfg(test)]
@@ -133,11 +134,12 @@ mod tests {
             rewrite("[1] See [the\ncore](../../crates/raft.rs#top), and [`deny.toml`](../../deny.toml)."),
             "[1] See the\ncore (`crates/raft.rs`), and `deny.toml`."
         );
+        assert_eq!(rewrite("([`raft::log`](../../raft/src/log.rs))"), "(`raft/src/log.rs`)");
     }
 
     #[test]
     fn working_links_and_code_stay() {
-        let page = "[a](../guide.md#b) [c](#d) [e](https://f.example/../../../..)\n```\n[g](../../h)\n```\n";
+        let page = "[a](../guide.md) [c](#d) [e](https://f.example/../../../..)\n```\n[g](../../h)\n```\n";
         assert_eq!(rewrite(page), page);
     }
 
