@@ -1,5 +1,5 @@
-//! Checks the manual: that its index is complete, that its links and the pages named in messages exist, and
-//! that Docker's build can pack it.
+//! Checks the manual: that its index is complete, that its links and the pages named in messages exist, that
+//! the names of modules lead to their files, and that Docker's build gets what the packages contain.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,11 +13,10 @@ const NOT_PAGES: [&str; 3] = ["NOTES.md", "rusty-kv-check.md", "docs/a.md"];
 #[test]
 fn index_links_every_page() {
     let index = fs::read_to_string(docs().join("README.md")).unwrap();
-    for entry in fs::read_dir(docs()).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
-        if name.ends_with(".md") && name != "README.md" {
-            assert!(index.contains(&format!("]({name})")), "docs/README.md has no link to {name}");
-        }
+    for page in pages() {
+        let name = page.strip_prefix(docs()).unwrap().to_str().unwrap();
+        let is_linked = index.contains(&format!("]({name})"));
+        assert!(is_linked || name == "README.md", "docs/README.md has no link to {name}");
     }
 }
 
@@ -25,11 +24,9 @@ fn index_links_every_page() {
 fn links_and_anchors_resolve() {
     let others =
         ["README.md", "CHANGELOG.md", "SECURITY.md", "ansible/README.md", "tests/released/README.md"];
-    let pages =
-        fs::read_dir(docs()).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_file());
 
     let mut broken = Vec::new();
-    for page in pages.chain(others.map(|name| docs().join("..").join(name))) {
+    for page in pages().into_iter().chain(others.map(|name| docs().join("..").join(name))) {
         let text = prose(&page);
         let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
         for link in links.filter(|link| !link.contains("://")) {
@@ -43,6 +40,38 @@ fn links_and_anchors_resolve() {
     }
 
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn module_names_lead_to_their_files() {
+    let wrong: Vec<String> = pages().iter().flat_map(|page| wrong_module_links(&prose(page))).collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// The page is a tour of the code, and only a name with a link is checked against the code.
+#[test]
+fn architecture_links_every_module() {
+    let unlinked = unlinked_modules(&prose(&docs().join("internals/architecture.md")));
+    assert!(unlinked.is_empty(), "make these links to their files: {unlinked:#?}");
+}
+
+#[test]
+fn faults_in_module_links_are_found() {
+    let sound = "[`api_http::page`](../api-http/src/page/mod.rs), [`pool`](client/src/connection/pool.rs), \
+        [`api-ftp`](api-ftp/src/lib.rs), [`Handle`](store/src/handle.rs), `Replica::handle`, `store`";
+    assert!(wrong_module_links(sound).is_empty());
+    assert!(unlinked_modules(sound).is_empty());
+
+    for link in [
+        "[`node::blobs`](node/src/blobs/upload.rs)",
+        "[`node::blobs`](storage/src/blobs.rs)",
+        "[`blobs::upload`](node/src/blobs/upload.rs)",
+        "[`node::blobs`](safety.md#blobs)",
+        "[`pool`](client/src/connection/retry.rs)",
+    ] {
+        assert_eq!(wrong_module_links(link), [link]);
+    }
+    assert_eq!(unlinked_modules("the fetcher (`node::blobs::fetcher`)"), ["node::blobs::fetcher"]);
 }
 
 #[test]
@@ -72,6 +101,9 @@ fn references_are_found_in_every_form() {
     assert_eq!(references(source), expected);
     for missing in ["missing.md", "guide.md#missing", "#missing"] {
         assert!(!resolves(missing), "{missing}");
+    }
+    for present in ["safety.md#sessions", "docs/internals/safety.md", "README.md#limits"] {
+        assert!(resolves(present), "{present}");
     }
 }
 
@@ -107,6 +139,69 @@ fn docker_gets_every_packaged_file() {
         let is_included = included.iter().any(|path| Path::new(file).starts_with(path));
         assert!(is_included, ".dockerignore leaves out {file}");
     }
+}
+
+/// All pages in `docs` and `docs/internals`.
+fn pages() -> Vec<PathBuf> {
+    let entries = [docs(), docs().join("internals")].into_iter().flat_map(|dir| fs::read_dir(dir).unwrap());
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
+}
+
+/// Returns the links in `prose` that are named after one module, but lead to another file. A name with `::`
+/// must be the module's whole path. A single name, as of a crate, may be the end of that path.
+fn wrong_module_links(prose: &str) -> Vec<String> {
+    let mut wrong = Vec::new();
+    for (name, target) in prose.split("[`").skip(1).filter_map(code_link) {
+        let module = module_in(target);
+        let is_right = if is_module_path(name) {
+            module.is_some_and(|module| module == name)
+        } else if is_module_name(name) {
+            module.is_none_or(|module| module.rsplit("::").next() == Some(&name.replace('-', "_")))
+        } else {
+            true
+        };
+        if !is_right {
+            wrong.push(format!("[`{name}`]({target})"));
+        }
+    }
+    wrong
+}
+
+/// Returns the text and the target of a link whose text is code. `rest` follows its bracket and backtick.
+fn code_link(rest: &str) -> Option<(&str, &str)> {
+    let (name, rest) = rest.split_once('`')?;
+    Some((name, rest.strip_prefix("](")?.split_once(')')?.0))
+}
+
+/// Returns the paths of modules that `prose` names without a link.
+fn unlinked_modules(prose: &str) -> Vec<String> {
+    let mut unlinked = Vec::new();
+    let mut parts = prose.split('`').skip(1);
+    while let (Some(code), Some(after)) = (parts.next(), parts.next()) {
+        if is_module_path(code) && !after.starts_with("](") {
+            unlinked.push(code.to_owned());
+        }
+    }
+    unlinked
+}
+
+/// Returns the path of the module in a source file, such as `api_http::page` for `api-http/src/page/mod.rs`.
+/// It is `None` unless the file is in a crate's `src`.
+fn module_in(file: &str) -> Option<String> {
+    let (crate_dir, in_crate) = file.strip_suffix(".rs")?.split_once("/src/")?;
+    let crate_name = crate_dir.rsplit('/').next()?.replace('-', "_");
+    let modules = in_crate.split('/').filter(|name| !["lib", "main", "mod"].contains(name));
+    Some([crate_name.as_str()].into_iter().chain(modules).collect::<Vec<_>>().join("::"))
+}
+
+fn is_module_path(code: &str) -> bool {
+    code.contains("::") && code.split("::").all(is_module_name)
+}
+
+/// Returns whether `name` could be that of a module or a crate.
+fn is_module_name(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '_' | '-'))
 }
 
 /// All files below `dir`, except for tests, hidden files and Markdown.
@@ -170,9 +265,9 @@ fn quoted_heading(text: &str) -> Option<&str> {
 fn resolves(reference: &str) -> bool {
     let (page, anchor) = reference.split_once('#').unwrap_or((reference, ""));
     let candidates = if page.is_empty() {
-        fs::read_dir(docs()).unwrap().map(|entry| entry.unwrap().path()).collect()
+        pages()
     } else {
-        vec![docs().join(page), docs().join("..").join(page)]
+        [".", "internals", ".."].map(|dir| docs().join(dir).join(page)).to_vec()
     };
     let mut pages = candidates.iter().filter(|path| path.is_file());
     pages.any(|page| anchor.is_empty() || anchors(page).iter().any(|known| known == anchor))
