@@ -1,4 +1,8 @@
-"""Whole arm64 boards in QEMU, each with its own kernel, systemd, 512 MB and a slow card, on one bridge."""
+"""Whole arm64 boards in QEMU, each with its own kernel, systemd, 512 MB and a slow card, on one bridge.
+
+A card writes 10 MB and 100 requests a second. In a cluster, one board is a Cortex-A53 with pages of 4 KiB, and
+two are Cortex-A76 with pages of 16 KiB, as in a Pi 5. A power cut kills QEMU.
+"""
 
 import subprocess
 import time

@@ -5,6 +5,9 @@
 //! or lose data; and members that crash between requesting a write and completing it. During a run, each step
 //! is checked against properties, whose own records survive every crash.
 //!
+//! The simulated clients read, write, copy, upload in parts, run transactions, restore from a trash, compete
+//! for a lock and watch keys, while buckets and keys expire.
+//!
 //! - [`formation`]: blank boards that are to form a cluster, in every constellation;
 //! - [`cards`]: clusters on slow and failing cards, and how long their clients wait;
 //! - [`returns`]: boards that return on an old image, or after a recovery;
