@@ -11,10 +11,10 @@ use std::{
 use raft::{Entry, Index, LogId, Membership, Term, Terms};
 
 use super::{
-    Memberships, OpenSegment, ScanReader,
     frame::FrameBody,
     positions::Positions,
     read_range,
+    scan::{Memberships, OpenSegment, ScanReader},
     segment::{self, ClosedSegment, FrameReader, Segment},
 };
 use crate::{
