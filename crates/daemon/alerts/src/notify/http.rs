@@ -6,8 +6,8 @@
 //! - No error contains a part of the URL.
 
 use std::{
+    error::Error as _,
     io,
-    net::SocketAddr,
     sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
@@ -17,25 +17,30 @@ use bytes::Bytes;
 use http::{Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper_util::rt::TokioIo;
+use hyper_util::{
+    client::legacy::connect::{HttpConnector, dns::GaiResolver},
+    rt::TokioIo,
+};
 use percent_encoding::percent_decode_str;
 use replica::state::RECEIVER_URL_MAX_BYTES;
 use rustls::{CertificateError, ClientConfig, RootCertStore, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpStream, lookup_host},
+    net::TcpStream,
     task::{JoinSet, spawn_blocking},
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
 use tokio_rustls::TlsConnector;
+use tower::ServiceExt as _;
 
 use super::response::ErrorResponse;
 
 /// The time limit for a whole request, including the DNS lookup.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit for connecting to one of the host's addresses, so that IPv4 gets its turn if IPv6 is
-/// broken.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time limit for connecting, to all of the host's addresses together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+/// The head start of one address over the next, so that IPv4 gets its turn if IPv6 is broken (RFC 8305).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 const HEAD_MAX_BYTES: usize = 32 << 10;
 const BODY_MAX_BYTES: usize = 4 << 10;
 /// How long to wait for the body of an error. After that, the error is reported with the part that arrived.
@@ -81,7 +86,8 @@ impl DeliveryError {
 pub struct ReceiverUrl {
     /// The host name or IP address, without the brackets of IPv6.
     host: String,
-    port: u16,
+    /// The host and port, as the connector takes them.
+    origin: Uri,
     /// The value of the `Host` header.
     authority: String,
     /// The path, including the query.
@@ -127,6 +133,7 @@ impl ReceiverUrl {
         };
         let host = full_authority.host().trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host.clone()).map_err(|_| malformed())?;
+        let origin = format!("tcp://{}:{port}", full_authority.host()).parse().map_err(|_| malformed())?;
 
         let authorization = login.map(|login| {
             let mut pair: Vec<u8> = percent_decode_str(login).collect();
@@ -140,7 +147,7 @@ impl ReceiverUrl {
         let path = format!("{}{query}", uri.path());
         Ok(ReceiverUrl {
             host,
-            port,
+            origin,
             authority: authority.into(),
             path,
             login: login.map(String::from),
@@ -199,37 +206,26 @@ impl ReceiverUrl {
         request.body(Full::from(body)).map_err(|_| DeliveryError::Url("it does not fit into a request"))
     }
 
-    /// Tries the host's addresses in turn. If none accepts the connection, returns the last error.
+    /// Connects to the first of the host's addresses that accepts.
     async fn connect(&self) -> Result<TcpStream, DeliveryError> {
-        let mut failure = DeliveryError::Dns;
-        let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| DeliveryError::Dns)?;
-        for address in interleave_families(addresses) {
-            failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-                Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) => DeliveryError::Connect(error.kind()),
-                Err(_) => DeliveryError::Connect(io::ErrorKind::TimedOut),
-            };
-        }
-        Err(failure)
+        let mut connector =
+            HttpConnector::new_with_resolver(GaiResolver::new().map_err(|_| DeliveryError::Dns));
+        connector.enforce_http(false);
+        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        connector.set_connection_attempt_delay(Some(ATTEMPT_DELAY));
+
+        let connection = connector.oneshot(self.origin.clone()).await;
+        connection.map(TokioIo::into_inner).map_err(|error| {
+            match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
+                Some(cause) => DeliveryError::Connect(cause.kind()),
+                None => DeliveryError::Dns,
+            }
+        })
     }
 }
 
 fn percent_decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
-}
-
-/// Orders the addresses so that IPv4 and IPv6 alternate. The resolver lists all addresses of one family
-/// first, which would use up the time if that family is broken.
-fn interleave_families(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
-    let mut counts = [0, 0];
-    let rank = |address: SocketAddr| {
-        let count = &mut counts[usize::from(address.is_ipv6())];
-        *count += 1;
-        (*count, address)
-    };
-    let mut ranked: Vec<_> = addresses.map(rank).collect();
-    ranked.sort_by_key(|(rank, _)| *rank);
-    ranked.into_iter().map(|(_, address)| address).collect()
 }
 
 /// POSTs the payload, or sends a GET without one. Succeeds on a status of 2xx.
@@ -337,7 +333,7 @@ fn tls_failure(error: io::Error) -> DeliveryError {
 mod tests {
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
-        net::TcpListener,
+        net::{TcpListener, TcpSocket},
     };
 
     use super::*;
@@ -345,7 +341,10 @@ mod tests {
     #[test]
     fn urls() {
         let target = ReceiverUrl::parse("HTTPS://me:p%40ss@[::1]?a=b#c").unwrap();
-        assert_eq!((&target.host[..], target.port, &target.authority[..]), ("::1", 443, "[::1]"));
+        assert_eq!(
+            (&target.host[..], target.origin.port_u16(), &target.authority[..]),
+            ("::1", Some(443), "[::1]")
+        );
         assert_eq!((&target.path[..], target.authorization.unwrap()), ("/?a=b", "Basic bWU6cEBzcw==".into()));
 
         let long = format!("http://hush/{}", "a".repeat(RECEIVER_URL_MAX_BYTES));
@@ -363,11 +362,21 @@ mod tests {
         }
     }
 
-    #[test]
-    fn address_families_alternate() {
-        let found = ["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4", "127.0.0.1:5"];
-        let order = interleave_families(found.into_iter().map(|address| address.parse().unwrap()));
-        assert_eq!(order.iter().map(SocketAddr::port).collect::<Vec<_>>(), [1, 4, 2, 5, 3]);
+    #[tokio::test]
+    async fn a_closed_port_differs_from_an_unknown_host() {
+        // A socket that is bound but does not listen refuses connections, and keeps others from its port.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        for host in ["127.0.0.1", "localhost"] {
+            let result = send(&format!("http://{host}:{port}/"), None).await;
+            assert!(matches!(result, Err(DeliveryError::Connect(_))), "{host}: {result:?}");
+        }
+
+        // The resolver refuses an empty label without asking a server.
+        let mut target = ReceiverUrl::parse("http://localhost/").unwrap();
+        target.origin = Uri::from_static("http://a..invalid");
+        assert_eq!(target.connect().await.err(), Some(DeliveryError::Dns));
     }
 
     /// Sends a GET to a mock that answers with `response`. Returns the result, and the head of the request.
