@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::view::short_id;
+use console::{Alignment, measure_text_width, pad_str};
 use time::{UtcDateTime, macros::format_description};
 
 use super::escape::escape;
@@ -25,13 +26,16 @@ pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
     for line in lines {
         widths.resize(widths.len().max(line.len()), 0);
         for (cell, width) in line.iter().zip(widths.iter_mut()) {
-            *width = cell.chars().count().max(*width);
+            *width = measure_text_width(cell).max(*width);
         }
     }
 
     let format_line = |line: &Vec<String>| {
-        let cells: Vec<String> =
-            line.iter().zip(widths.iter()).map(|(cell, &width)| format!("{cell:width$}")).collect();
+        let cells: Vec<_> = line
+            .iter()
+            .zip(widths.iter())
+            .map(|(cell, &width)| pad_str(cell, width, Alignment::Left, None))
+            .collect();
         format!("{}\n", cells.join("  ").trim_end())
     };
     lines.iter().map(format_line).collect()
@@ -115,6 +119,15 @@ pub fn timestamp(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn columns_align_on_a_terminal() {
+        let rows = ["前门", "e\u{301}te\u{301}", "front"].map(|name| [name.to_owned(), "ok".to_owned()]);
+        assert_eq!(
+            table(["NAME", "STATE"], rows.into()),
+            "NAME   STATE\n前门   ok\ne\u{301}te\u{301}    ok\nfront  ok\n"
+        );
+    }
 
     #[test]
     fn sizes_and_ages_are_short() {

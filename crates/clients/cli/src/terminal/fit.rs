@@ -1,5 +1,7 @@
 //! Fits text and tables into the width of a terminal. Pure.
 
+use console::measure_text_width;
+
 use super::text::columns;
 
 /// The indent of continuation lines if the first line has none. Otherwise they keep the first line's indent.
@@ -11,7 +13,7 @@ pub fn wrap(text: &str, width: usize) -> String {
 }
 
 fn wrap_line(line: &str, width: usize) -> String {
-    if visible_width(line) <= width {
+    if measure_text_width(line) <= width {
         return line.into();
     }
 
@@ -26,7 +28,7 @@ fn wrap_line(line: &str, width: usize) -> String {
     let mut text = " ".repeat(indent);
     let mut column = indent;
     for (number, word) in words.filter(|word| !word.is_empty()).enumerate() {
-        if number > 0 && column + 1 + visible_width(word) > width {
+        if number > 0 && column + 1 + measure_text_width(word) > width {
             text += &format!("\n{:hanging$}", "");
             column = hanging;
         } else if number > 0 {
@@ -34,16 +36,9 @@ fn wrap_line(line: &str, width: usize) -> String {
             column += 1;
         }
         text += word;
-        column += visible_width(word);
+        column += measure_text_width(word);
     }
     text
-}
-
-/// Counts the characters of `text`, without the escape sequences of colours.
-fn visible_width(text: &str) -> usize {
-    let mut parts = text.split('\x1b');
-    let first = parts.next().unwrap_or_default().chars().count();
-    first + parts.map(|part| part.chars().skip_while(|c| *c != 'm').skip(1).count()).sum::<usize>()
 }
 
 /// Formats a table, and drops the `optional` columns in the given order until it fits into `width`.
@@ -57,7 +52,7 @@ pub fn table<const N: usize>(
         std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect();
 
     for name in optional {
-        if columns(&lines).lines().all(|line| visible_width(line) <= width) {
+        if columns(&lines).lines().all(|line| measure_text_width(line) <= width) {
             break;
         }
         let column = lines[0].iter().position(|heading| heading == name).expect("the table has this column");
@@ -79,6 +74,7 @@ mod tests {
             ("a  table  row\n\n", "a  table  row\n\n"),
             ("one two three four five six", "one two three four\n    five six\n"),
             ("  then run `rusty-kv doctor`, now", "  then run\n  `rusty-kv doctor`,\n  now\n"),
+            ("前门前门前门 后门后门后门", "前门前门前门\n    后门后门后门\n"),
             ("is \x1b[32mhealthy and well\x1b[0m", "is \x1b[32mhealthy and well\x1b[0m\n"),
         ] {
             assert_eq!(wrap(text, 20), wrapped);

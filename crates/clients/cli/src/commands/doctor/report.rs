@@ -11,6 +11,7 @@ use crate::{
     },
 };
 use client::Error;
+use console::measure_text_width;
 
 /// The first two columns are as wide as the longest name of a state and of a check.
 const STATE_WIDTH: usize = 9;
@@ -100,12 +101,12 @@ fn colour(state: CheckState) -> u8 {
     }
 }
 
-/// Breaks text into lines of up to `width` characters. A longer word gets a line of its own.
+/// Breaks text into lines of up to `width` columns. A longer word gets a line of its own.
 fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
+            Some(line) if measure_text_width(line) + 1 + measure_text_width(word) <= width => {
                 *line += &format!(" {word}")
             }
             _ => lines.push(word.into()),
