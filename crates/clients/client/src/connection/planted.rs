@@ -6,6 +6,10 @@ pub enum Bug {
     NewSerialOnRetry,
     /// A new round forgets that an earlier attempt may have been executed.
     DoubtForgotten,
+    /// A hard time limit is a thousand times too short.
+    HardLimitInWrongUnit,
+    /// Progress does not start a stall limit anew.
+    ProgressIgnored,
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ use std::time::Duration;
 use proto::v1::Reason;
 use tokio::time::Instant;
 
+use crate::connection::planted::{Bug, is_planted};
+
 pub const RESTARTS_MAX: u32 = 3;
 /// The least time that a failed attempt must have gained to count as a restart.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
@@ -84,6 +86,9 @@ impl TimeLimit {
     }
 
     pub fn deadline(&self) -> Instant {
+        if self.is_hard && is_planted(Bug::HardLimitInWrongUnit) {
+            return self.since + self.time / 1_000;
+        }
         self.since + self.time
     }
 
@@ -121,6 +126,10 @@ impl TimeLimit {
     /// Gives back `time`, which was spent on moving bytes or on local I/O. Unused time is not saved up.
     /// A waiting attempt calls this at each check, because a long gap between two calls is given back too.
     pub fn excuse(&mut self, now: Instant, time: Duration) {
+        if is_planted(Bug::ProgressIgnored) {
+            return;
+        }
+
         let gap = now - std::mem::replace(&mut self.reported_at, now);
         let time = if gap > PAUSE_MIN { time.max(gap) } else { time };
         let counts_resent = self.restarts <= RESTARTS_MAX && !self.is_stuck;

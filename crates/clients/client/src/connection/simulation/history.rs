@@ -1,8 +1,10 @@
 //! Seeded histories of some minutes: small writes and transfers, amid one fault after another.
 //!
-//! A transfer can outlast each of these faults, but a *break* may make an upload start again. A history ends with an *outage*, which no request outlasts.
+//! A transfer can outlast each of these faults, but a *break* may make an upload start again. A history ends with
+//! an *outage*, which no request outlasts. It is *calm* between the end of one fault and the start of the next.
 //!
 //! Checks:
+//! - a small write succeeds if it is calm all the while, and each history has such writes;
 //! - a small write ends by its limit, and a transfer within its limit after the outage has begun;
 //! - the reported outcome of a write is true, and all its attempts have one serial number;
 //! - before the outage, an upload starts again only after a break, and every transfer completes unless it has met
@@ -34,6 +36,8 @@ struct History {
     world: World,
     random: RefCell<fastrand::Rng>,
     outage_began_at: Cell<Option<Instant>>,
+    /// When the latest fault ends; `None` while that is not known yet.
+    calm_from: Cell<Option<Instant>>,
     /// When each break ends.
     breaks: RefCell<Vec<Instant>>,
     /// Each written key, with the kind of its error.
@@ -49,6 +53,7 @@ impl History {
             world: World::new(seed),
             random: RefCell::new(fastrand::Rng::with_seed(seed)),
             outage_began_at: Cell::new(None),
+            calm_from: Cell::new(Some(Instant::now())),
             breaks: RefCell::default(),
             writes: RefCell::default(),
             log: RefCell::default(),
@@ -73,6 +78,7 @@ impl History {
         let conditions = [Condition::Killed, Condition::Off, Condition::Frozen, Condition::DiskHung];
         for _ in 0..FAULTS {
             sleep(self.time_within(20..40)).await;
+            self.calm_from.set(None);
             let time = self.time_within(1..20);
             let fault = self.pick(&["board", "board", "election", "GOAWAY", "crawl", "drop-out", "move"]);
             let is_harmless = matches!(fault, "GOAWAY" | "crawl" | "election");
@@ -117,11 +123,13 @@ impl History {
                     link.state().moves += 1;
                 }
             }
+            self.calm_from.set(self.breaks.borrow().last().copied().max(Some(Instant::now())));
         }
 
         sleep(self.time_within(30..40)).await;
         let condition = self.pick(&conditions);
         self.record(format!("outage: all boards are {condition:?}"));
+        self.calm_from.set(None);
         self.outage_began_at.set(Some(Instant::now()));
         cluster.set_all(condition);
         Ok(())
@@ -130,6 +138,7 @@ impl History {
     /// Writes small values, one after another.
     async fn set(&self) -> Verdict {
         let client = &self.world.client;
+        let mut calm_writes = 0;
         while self.outage_began_at.get().is_none() {
             let key = self.new_key();
             let began_at = Instant::now();
@@ -139,11 +148,18 @@ impl History {
             }
             self.record_write(&key, &result);
 
+            if self.calm_from.get().is_some_and(|calm_from| calm_from <= began_at) {
+                result.map_err(|error| format!("a small write failed without a fault: {error}"))?;
+                calm_writes += 1;
+            }
+
             // Without a pause now and then, a connection would never be silent.
             if self.random.borrow_mut().u8(..10) == 0 {
                 sleep(seconds(15)).await;
             }
         }
+
+        assert!(calm_writes > 0, "no write had to succeed");
         Ok(())
     }
 
@@ -248,6 +264,8 @@ fn planted_bugs_are_found() {
     for (bug, finding) in [
         (Bug::NewSerialOnRetry, "several serial numbers"),
         (Bug::DoubtForgotten, "its error is Some(NotExecuted)"),
+        (Bug::HardLimitInWrongUnit, "a small write failed without a fault"),
+        (Bug::ProgressIgnored, "a transfer failed"),
     ] {
         PLANTED.set(Some(bug));
         let why = run_histories().expect_err("the bug is found");
