@@ -265,7 +265,7 @@ impl MonitorState {
         let now = Instant::now();
         // Followers exchange no messages, but the stream between them is pinged.
         let is_up = |id| has_responded(id) || status.role != RoleName::Leader && node.book().is_reached(id);
-        let is_heard = |id| node.book().since_contact(id).is_some_and(|time| time < SILENT);
+        let is_heard = |id| node.book().nodes.since_contact(id).is_some_and(|time| time < SILENT);
         let others = || status.membership.members().filter(|id| *id != node.id());
 
         self.history.observe_leader(status.leader.is_some(), now);

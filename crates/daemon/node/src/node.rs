@@ -320,7 +320,7 @@ impl Node {
 
         let now = tokio::time::Instant::now();
         let heard_at =
-            |id| if id == self.id { Some(now) } else { now.checked_sub(self.book.since_contact(id)?) };
+            |id| if id == self.id { Some(now) } else { now.checked_sub(self.book.nodes.since_contact(id)?) };
         let contacts: BTreeMap<_, _> =
             status.membership.members().filter_map(|id| Some((id, heard_at(id)?))).collect();
         let is_quorum_heard_since =
@@ -377,7 +377,7 @@ impl Node {
             format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin());
         let Some(recovered) = self.removal.recovered_node() else { return removed };
 
-        let name = self.book.name_of(recovered).unwrap_or_else(|| recovered.to_string());
+        let name = self.book.nodes.name_of(recovered).unwrap_or_else(|| recovered.to_string());
         format!(
             "{removed}. The cluster was recovered on {name}, and may lack files that `sudo rusty-kv backup --stale DIR` \
              saves here. To go on with the old boards instead, switch {name} off"

@@ -161,7 +161,8 @@ impl Notifier {
             !status.membership.members().any(|id| rank(id) < rank(node.id()) && node.book().is_reached(id));
 
         let outage = self.serving.map_or(now, |serving| serving.outage);
-        let is_unheard = |id: &_| node.book().since_contact(*id).is_none_or(|time| time >= outage.elapsed());
+        let is_unheard =
+            |id: &_| node.book().nodes.since_contact(*id).is_none_or(|time| time >= outage.elapsed());
         let round = NotifyRound {
             at: Instant::now(),
             wall_ms: clock::now().ms,

@@ -67,7 +67,7 @@ impl ClusterSummary {
             if id == node.id() {
                 node.config().node_name.to_string()
             } else {
-                node.book().name_of(id).unwrap_or_else(|| id.to_string())
+                node.book().nodes.name_of(id).unwrap_or_else(|| id.to_string())
             }
         };
 

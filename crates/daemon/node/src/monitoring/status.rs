@@ -290,7 +290,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
         name: if is_self {
             node.config.node_name.to_string()
         } else {
-            node.book.name_of(id).unwrap_or_default()
+            node.book.nodes.name_of(id).unwrap_or_default()
         },
         addresses: node.book.addresses_of(id).iter().map(ToString::to_string).collect(),
         voter: membership.is_voter(id),
@@ -319,7 +319,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
 /// Returns the time since the last contact with member `id`; `None` if there was none. Except on the leader,
 /// a working stream counts as contact within `PING_PERIOD`.
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
-    let heard = node.book.since_contact(id);
+    let heard = node.book.nodes.since_contact(id);
     let pinged = (status.role != RoleName::Leader && node.book.is_reached(id)).then_some(PING_PERIOD);
     heard.into_iter().chain(pinged).min()
 }

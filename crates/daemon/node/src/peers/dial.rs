@@ -103,7 +103,7 @@ async fn dial_once(tls: &Tls, address: &Address) -> Result<PeerConnection, DialE
 pub fn is_in_contact(node: &Node, id: NodeId) -> bool {
     let leader = node.member().and_then(|member| member.engine.status().leader);
     if leader == Some(node.id) || leader == Some(id) {
-        node.book.since_contact(id).is_some_and(|since| since <= node.config.timing.election_max)
+        node.book.nodes.since_contact(id).is_some_and(|since| since <= node.config.timing.election_max)
     } else {
         node.book.is_reached(id)
     }

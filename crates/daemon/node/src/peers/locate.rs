@@ -87,7 +87,7 @@ pub async fn locate(node: Arc<Node>) {
 /// Asks a node that is to become a member for its current identity, because its earlier answer may be out of
 /// date. An operator's `given_address` is tried first. Returns `None` if the node does not answer.
 pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -> Option<Identity> {
-    let callers = node.book.callers(Duration::MAX).into_iter();
+    let callers = node.book.nodes.callers(Duration::MAX).into_iter();
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
     let candidates = given_address.into_iter().chain(called_from).chain(node.book.addresses_of(id));
 
@@ -203,7 +203,7 @@ fn addresses_to_search(node: &Node) -> Vec<Address> {
     let Some(member) = node.member() else { return Vec::new() };
     let status = member.engine.status();
 
-    let is_silent = |id| node.book.since_contact(id).is_none_or(|since| since > MISSING_AFTER);
+    let is_silent = |id| node.book.nodes.since_contact(id).is_none_or(|since| since > MISSING_AFTER);
     // Two followers do not exchange messages, so silence between them is normal.
     let expects_messages = |id| status.leader == Some(node.id) || status.leader == Some(id);
     let is_missing = |id| !node.book.is_reached(id) || expects_messages(id) && is_silent(id);

@@ -197,7 +197,7 @@ async fn admit_node(
     node.book.suggest(address.clone(), Origin::Heard);
     node.book.record_caller(address.clone(), identity.clone());
     // The board is running, so its silence is measured from now on.
-    node.book.record_contact(identity.id);
+    node.book.nodes.record_contact(identity.id);
 
     let voters_wanted = trust_state::read(node)?.voters_wanted;
     let future_voters =

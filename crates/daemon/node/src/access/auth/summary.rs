@@ -21,7 +21,9 @@ const PAGE_BYTES: usize = 1 << 20;
 pub async fn summarize(node: &Arc<Node>, member: &Member) -> ClusterSummary {
     let name_of = |id| match id == node.id {
         true => node.config.node_name.to_string(),
-        false => node.book.name_of(id).filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_string()),
+        false => {
+            node.book.nodes.name_of(id).filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_string())
+        }
     };
     let mut boards: Vec<String> = member.engine.status().membership.members().map(name_of).collect();
     boards.sort();

@@ -8,7 +8,7 @@ use crate::Node;
 
 /// The hint that a node reports, or reported before it fell silent.
 pub fn of(node: &Node, id: NodeId) -> Option<u64> {
-    if id == node.id { node.board } else { node.book.board_of(id) }
+    if id == node.id { node.board } else { node.book.nodes.board_of(id) }
 }
 
 /// Returns the silent voter that ran on the board with this hint before it was wiped.

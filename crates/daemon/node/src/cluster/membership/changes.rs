@@ -160,7 +160,7 @@ fn why_not_add(status: &EngineStatus, node: &Node, is_working: impl Fn(NodeId) -
             "the cluster would stop if the new voter failed, because these voters are off or cannot write to \
              their disks: {}; until they are back or replaced, a node can join only as a learner \
              (`rusty-kv member add --learner`)",
-            node.book.names(down)
+            node.book.nodes.names(down)
         )
     })
 }
@@ -176,7 +176,7 @@ fn why_not_remove(
     let (up, down): (Vec<NodeId>, Vec<NodeId>) =
         status.membership.voters.iter().copied().partition(|other| is_working(*other));
     let names = |ids: &[NodeId]| {
-        format!("down, or unable to write to disk: {}", node.book.names(ids.iter().copied()))
+        format!("down, or unable to write to disk: {}", node.book.nodes.names(ids.iter().copied()))
     };
     if !status.membership.has_quorum(&is_working) {
         return Some(format!(

@@ -62,7 +62,7 @@ pub async fn from_floor(node: Arc<Node>, task: impl Future<Output = ()>) {
 pub fn floor_wait(node: &Node, status: &EngineStatus) -> Option<String> {
     let Some(leader) = status.leader else {
         let is_too_old = |id: &NodeId| node.book.level_of(*id).is_some_and(|level| level < FLOOR);
-        let names = node.book.names(status.membership.voters.iter().copied().filter(is_too_old));
+        let names = node.book.nodes.names(status.membership.voters.iter().copied().filter(is_too_old));
         return (!names.is_empty())
             .then(|| format!("a leader, but cannot work with the old version on {names}; upgrade there"));
     };
@@ -73,7 +73,7 @@ pub fn floor_wait(node: &Node, status: &EngineStatus) -> Option<String> {
         format!(
             "feature level {FLOOR}, without which it serves no reads; restart the leader {} with this version, or \
              run `sudo rusty-kv leader transfer {}`",
-            node.book.names([leader]),
+            node.book.nodes.names([leader]),
             node.config.node_name
         )
     })
@@ -227,7 +227,7 @@ pub async fn require_level(node: &Arc<Node>, level: u32) -> Result<(), Error> {
     let status = member(node)?.engine.status();
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
-    let names = node.book.names(behind);
+    let names = node.book.nodes.names(behind);
 
     if names.is_empty() {
         return Err(not_executed(Reason::Busy, "the cluster is still enabling this feature; try again"));

@@ -53,7 +53,7 @@ pub async fn check_newcomer(
         LevelSource::ToProbe(address) => identify(node, id, address).await.map(|identity| identity.level),
     };
 
-    let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));
+    let name = || node.book.nodes.name_of(id).unwrap_or_else(|| format!("node {id}"));
     match check_level(level_guard.level, level, is_member) {
         LevelCheck::Supported => Ok(level_guard),
         LevelCheck::TooOld => {

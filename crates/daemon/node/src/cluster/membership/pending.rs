@@ -23,8 +23,12 @@ pub fn pending_nodes(node: &Node) -> Vec<Identity> {
 
 /// Returns the recently seen nodes that could be added to this cluster, each once, however it was found.
 pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
-    let sightings =
-        node.book.callers(PENDING_MAX_AGE).into_iter().chain(node.book.recently_seen(PENDING_MAX_AGE, false));
+    let sightings = node
+        .book
+        .nodes
+        .callers(PENDING_MAX_AGE)
+        .into_iter()
+        .chain(node.book.recently_seen(PENDING_MAX_AGE, false));
     let status = node.member().map(|member| (member.cluster_id, member.engine.status()));
 
     // The book may still hold what a member said about itself before it became one.

@@ -156,6 +156,7 @@ impl MembersView<'_> {
         } else {
             self.node
                 .book
+                .nodes
                 .since_contact(id)
                 .map_or(self.time_as_leader, |since| since.min(self.time_as_leader))
         }

@@ -115,7 +115,7 @@ async fn objections_of(node: &Node, id: NodeId, request: CheckSettingsRequest) -
 fn objection_of_absent(node: &Node, id: NodeId, address: Ipv4Addr) -> Option<Objection> {
     let is_shared = node.settings.shared().address == Some(address);
     let was_there = node.book.addresses_of(id).iter().any(|known| known.is_at(address.into()));
-    (was_there && !is_shared).then(|| own_address(address, &node.book.names([id])))
+    (was_there && !is_shared).then(|| own_address(address, &node.book.nodes.names([id])))
 }
 
 /// Fails if any member objects. The error gives the first final objection, or else each reason once, with the
@@ -123,7 +123,8 @@ fn objection_of_absent(node: &Node, id: NodeId, address: Ipv4Addr) -> Option<Obj
 fn fail_on_objections(node: &Node, answers: Vec<(NodeId, Vec<Objection>)>) -> Result<(), Error> {
     let mut boards: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (id, objections) in answers {
-        let name = if id == node.id { node.config.node_name.to_string() } else { node.book.names([id]) };
+        let name =
+            if id == node.id { node.config.node_name.to_string() } else { node.book.nodes.names([id]) };
         for Objection { why, is_final } in objections {
             if is_final {
                 return Err(rejected(

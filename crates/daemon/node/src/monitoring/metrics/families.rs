@@ -406,7 +406,7 @@ impl MetricsSnapshot<'_> {
     fn peers(&self, read: impl Fn(&EngineStatus, &PeerStatus) -> Option<u64>) -> Vec<Sample> {
         let Some(status) = &self.status else { return Vec::new() };
         let sample = |peer: &PeerStatus| {
-            let name = self.node.book.name_of(peer.id).unwrap_or_default();
+            let name = self.node.book.nodes.name_of(peer.id).unwrap_or_default();
             Some(labelled([peer.id.to_string(), name], read(status, peer)?))
         };
         status.peers.iter().filter_map(sample).collect()
@@ -426,7 +426,7 @@ impl MetricsSnapshot<'_> {
 
     /// Returns the time since the last contact with a peer, or since this process started if there was none.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
-        self.node.book.since_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
+        self.node.book.nodes.since_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
     }
 }
 

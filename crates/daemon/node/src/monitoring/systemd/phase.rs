@@ -61,9 +61,10 @@ impl Phase {
             return Phase::Waiting(node.removed_message());
         }
 
-        let name = |id: NodeId| node.book.name_of(id).unwrap_or_else(|| id.to_string());
-        let is_silent =
-            |id: &NodeId| *id != node.id && node.book.since_contact(*id).is_none_or(|since| since >= SILENT);
+        let name = |id: NodeId| node.book.nodes.name_of(id).unwrap_or_else(|| id.to_string());
+        let is_silent = |id: &NodeId| {
+            *id != node.id && node.book.nodes.since_contact(*id).is_none_or(|since| since >= SILENT)
+        };
         match (status.role, status.leader) {
             (RoleName::Leader, _) => Phase::Leader {
                 members: status.membership.members().count(),

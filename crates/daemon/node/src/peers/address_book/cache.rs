@@ -67,9 +67,9 @@ impl AddressCache {
             let member = match self.written.get(&id.to_string()) {
                 Some(before) if addresses.is_empty() => before.clone(),
                 _ => Member {
-                    name: book.name_of(id).unwrap_or_default(),
+                    name: book.nodes.name_of(id).unwrap_or_default(),
                     addresses,
-                    board: book.board_of(id).map(|board| format!("{board:016x}")),
+                    board: book.nodes.board_of(id).map(|board| format!("{board:016x}")),
                 },
             };
             current.insert(id.to_string(), member);
