@@ -11,10 +11,7 @@ use rules::health::{
     thresholds::{BACKUP_OLD_S, PROTECTED_QUIET_S},
 };
 
-use super::{
-    data::format_duration,
-    verdicts::{AlertCheck, AlertSubject, Verdicts},
-};
+use super::verdicts::{AlertCheck, AlertSubject, Verdicts, format_duration};
 use crate::{
     facts::{ClusterFacts, DataFacts, is_in_future, is_plausible},
     report::Alert,

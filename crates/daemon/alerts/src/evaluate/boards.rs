@@ -158,14 +158,6 @@ fn behind(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
     }
 }
 
-/// Returns the advice for a board that stays behind because its version is too old for the others.
-pub fn upgrade_advice(facts: &ClusterFacts, condition: Condition, id: NodeId) -> Option<String> {
-    let status = facts.statuses.get(&id)?;
-    let level = facts.own_status().members.iter().find(|member| member.node_id == id.0)?.feature_level?;
-    (condition == Condition::MemberBehind && level < rules::floor::LEVEL)
-        .then(|| rules::floor::too_old(&status.name, &status.version) + ".")
-}
-
 /// A board that has responded, and whether it has the alert in question already.
 struct RespondingBoard<'a> {
     facts: &'a ClusterFacts,

@@ -11,15 +11,13 @@ use rules::health::{
 use super::{
     backups,
     refusals::camera_refused,
-    verdicts::{AlertCheck, AlertSubject, Verdicts},
+    verdicts::{AlertCheck, AlertSubject, Verdicts, format_duration},
 };
 use crate::{
     facts::{BucketFacts, CameraClock, CameraFacts, ClusterFacts, MirrorFacts, is_short},
     report::Alert,
 };
 
-const HOUR_S: u64 = 3_600;
-const DAY_S: u64 = 24 * HOUR_S;
 /// The start of a silence is at most this much later than the file with which it began.
 const SAME_FILE_MS: u64 = 60_000;
 
@@ -201,11 +199,4 @@ fn mirror_behind(facts: &ClusterFacts, mirror: &MirrorFacts, is_open: bool) -> A
             format!("no board runs the mirror {}: it is stopped, or its remote fails", mirror.name)
         }
     })
-}
-
-/// Formats a duration in the largest unit of which it has at least two, rounded down.
-pub(super) fn format_duration(seconds: u64) -> String {
-    let units = [(DAY_S, "days"), (HOUR_S, "hours"), (60, "minutes")];
-    let (unit_s, unit) = units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));
-    format!("{} {unit}", seconds / unit_s)
 }

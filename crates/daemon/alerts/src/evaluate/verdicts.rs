@@ -1,14 +1,18 @@
-//! Collects the verdicts on all conditions, and merges them with the alerts that are open already.
+//! Collects the verdicts on all conditions, and merges them with the alerts that are open already. A
+//! check supplies the message of an alert, and this module adds the advice.
 
 use raft::NodeId;
 use rules::health::Condition;
 
-use super::{boards::upgrade_advice, full_disks::special_advice};
+use super::full_disks::special_advice;
 use crate::{
     advice::advice,
     facts::ClusterFacts,
     report::{Alert, Report},
 };
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
 
 /// The verdict on one condition for one subject.
 pub enum AlertCheck {
@@ -145,4 +149,19 @@ impl<'a> Verdicts<'a> {
             _ => subject.name.to_owned(),
         }
     }
+}
+
+/// Returns the advice for a board that stays behind because its version is too old for the others.
+fn upgrade_advice(facts: &ClusterFacts, condition: Condition, id: NodeId) -> Option<String> {
+    let status = facts.statuses.get(&id)?;
+    let level = facts.own_status().members.iter().find(|member| member.node_id == id.0)?.feature_level?;
+    (condition == Condition::MemberBehind && level < rules::floor::LEVEL)
+        .then(|| rules::floor::too_old(&status.name, &status.version) + ".")
+}
+
+/// Formats a duration for a message, in the largest unit of which it has at least two, rounded down.
+pub fn format_duration(seconds: u64) -> String {
+    let units = [(DAY_S, "days"), (HOUR_S, "hours"), (60, "minutes")];
+    let (unit_s, unit) = units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));
+    format!("{} {unit}", seconds / unit_s)
 }
