@@ -1,4 +1,4 @@
-//! Parses and formats the times that the web page sends and shows.
+//! Converts and formats the times that the web page shows.
 
 use std::{
     fmt::{Display, Formatter, Result},
@@ -9,17 +9,8 @@ use replica::state::FileTime;
 use serde::{Serialize, Serializer};
 use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
 
-use super::Zone;
-
 /// The supported years. Browsers read only years of four digits in the usual format.
 const YEARS: RangeInclusive<i32> = 1_000..=9_999;
-
-/// One instant in the viewer's local time and in UTC.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ZonedTime {
-    pub local: PrimitiveDateTime,
-    pub in_utc: PrimitiveDateTime,
-}
 
 /// When a file was taken or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +27,8 @@ pub(super) fn of_unix(seconds: i64) -> Option<PrimitiveDateTime> {
     without_offset(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
 }
 
-fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
+/// Drops a time's offset. Returns `None` unless the year has four digits.
+pub(super) fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
     YEARS.contains(&time.year()).then(|| PrimitiveDateTime::new(time.date(), time.time()))
 }
 
@@ -44,22 +36,6 @@ fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
 pub(super) fn text(time: PrimitiveDateTime) -> String {
     let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
     time.format(format).expect("it has a date and a time")
-}
-
-impl ZonedTime {
-    /// Parses a time with a numeric offset, such as `2026-12-20T00:00:00+01:00` (RFC 3339).
-    pub fn read(text: &str) -> Option<ZonedTime> {
-        let format = format_description!(
-            "[year]-[month]-[day]T[hour]:[minute]:[second][offset_hour sign:mandatory]:[offset_minute]"
-        );
-        let time = OffsetDateTime::parse(text, format).ok()?;
-        Some(ZonedTime { local: without_offset(time)?, in_utc: of_unix(time.unix_timestamp())? })
-    }
-
-    /// Returns a zone that always has the offset of this time.
-    pub fn zone(&self) -> Zone {
-        Zone::fixed((self.local - self.in_utc).whole_seconds())
-    }
 }
 
 impl DisplayTime {
@@ -127,26 +103,5 @@ mod tests {
         let utc = DisplayTime::of_unix_ms(1_797_759_492_345).unwrap();
         let wall = DisplayTime { is_utc: false, ..utc };
         assert_eq!((&*utc.to_string(), &*wall.to_string()), ("2026-12-20T09:38:12Z", "2026-12-20T09:38:12"));
-    }
-
-    #[test]
-    fn zoned_time_is_parsed() {
-        let seen = |given| ZonedTime::read(given).map(|seen| (text(seen.local), text(seen.in_utc)));
-        let expected = ("2026-12-20T00:00:00".to_owned(), "2026-12-19T23:00:00".to_owned());
-        assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
-        assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");
-        assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().zone(), Zone::fixed(-12_600));
-
-        for wrong in [
-            "",
-            "2026-12-20",
-            "2026-12-20T00:00:00Z",
-            "2026-13-20T00:00:00+01:00",
-            "2026-12-20T00:00:00 01:00",
-            "2026-12-20T0a:00:00+01:00",
-            "ä026-12-20T00:00:00+01:0",
-        ] {
-            assert_eq!(seen(wrong), None, "{wrong}");
-        }
     }
 }

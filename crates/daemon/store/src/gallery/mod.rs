@@ -9,7 +9,7 @@
 //! - `summary` computes a camera's totals.
 //! - `clock` detects that a camera's clock is wrong.
 //! - `file` describes a file for the page.
-//! - `datetime` parses and formats the page's times, and `zone` converts them to the viewer's clock.
+//! - `datetime` formats the page's times, and `zone` relates them to the viewer's clock.
 
 mod albums;
 mod clock;
@@ -28,13 +28,13 @@ mod zone;
 
 pub use albums::{Album, AlbumPage, albums, is_indexing, subalbums};
 pub use clock::{WrongClock, wrong_clock, wrong_clock_in_state};
-pub use datetime::{DisplayTime, ZonedTime};
+pub use datetime::DisplayTime;
 pub use file::{FileType, GalleryFile};
 pub use listing::{ListingEntry, ListingPage, backwards, forwards, whole};
 pub use newest::newest;
 pub use summary::{FolderSummary, summary};
 pub use timeline::{DaySummary, Timeline};
-pub use zone::Zone;
+pub use zone::{Zone, ZonedTime};
 
 use crate::{error::Result, folders::FolderIter, view::View};
 

@@ -6,8 +6,9 @@
 //! begin with `SECOND_PASS` and the time in UTC, which keeps them in order.
 
 use replica::state::SortKey;
+use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
 
-use super::DisplayTime;
+use super::datetime::{DisplayTime, of_unix, without_offset};
 
 const MINUTE_MS: i64 = 60_000;
 /// No zone is further from UTC than this.
@@ -28,6 +29,13 @@ pub struct Zone {
 struct ClockChange {
     utc_ms: i64,
     offset_before_ms: i64,
+}
+
+/// One instant in the viewer's local time and in UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ZonedTime {
+    pub local: PrimitiveDateTime,
+    pub in_utc: PrimitiveDateTime,
 }
 
 impl ClockChange {
@@ -100,9 +108,26 @@ impl Zone {
     }
 }
 
+impl ZonedTime {
+    /// Parses a time with a numeric offset, such as `2026-12-20T00:00:00+01:00` (RFC 3339).
+    pub fn read(text: &str) -> Option<ZonedTime> {
+        let format = format_description!(
+            "[year]-[month]-[day]T[hour]:[minute]:[second][offset_hour sign:mandatory]:[offset_minute]"
+        );
+        let time = OffsetDateTime::parse(text, format).ok()?;
+        Some(ZonedTime { local: without_offset(time)?, in_utc: of_unix(time.unix_timestamp())? })
+    }
+
+    /// Returns a zone that always has the offset of this time.
+    pub fn zone(&self) -> Zone {
+        Zone::fixed((self.local - self.in_utc).whole_seconds())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gallery::datetime::text;
 
     /// Berlin's clocks went forward on 29 March 2026, and back on 25 October, both at 01:00 UTC.
     const CHANGE_MINUTES: [i64; 2] = [29_579_100, 29_881_500];
@@ -148,6 +173,27 @@ mod tests {
             [("", ""), ("1441", ""), ("0", "9_-1441"), ("0", "9"), ("0", "0_60.2880_0"), ("0", "9999_0.0_0")]
         {
             assert_eq!(Zone::read(offset, changes), None, "{offset} {changes}");
+        }
+    }
+
+    #[test]
+    fn zoned_time_is_parsed() {
+        let seen = |given| ZonedTime::read(given).map(|seen| (text(seen.local), text(seen.in_utc)));
+        let expected = ("2026-12-20T00:00:00".to_owned(), "2026-12-19T23:00:00".to_owned());
+        assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
+        assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");
+        assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().zone(), Zone::fixed(-12_600));
+
+        for wrong in [
+            "",
+            "2026-12-20",
+            "2026-12-20T00:00:00Z",
+            "2026-13-20T00:00:00+01:00",
+            "2026-12-20T00:00:00 01:00",
+            "2026-12-20T0a:00:00+01:00",
+            "ä026-12-20T00:00:00+01:0",
+        ] {
+            assert_eq!(seen(wrong), None, "{wrong}");
         }
     }
 }
