@@ -1,4 +1,4 @@
-//! A folder that the values of many keys are written to.
+//! A folder that the values of many keys are written to. [`Folder::sink`] opens one of its files.
 //!
 //! Promises:
 //! - Nothing is written outside of the folder, whatever the paths are: no link below it is followed, and none
@@ -21,17 +21,14 @@ use rustix::fs::{
     AtFlags, CWD, FileType, Mode, OFlags, Stat, fsync, mkdirat, openat, statat, syncfs, unlinkat,
 };
 use rustix::io::Errno;
-use tokio::task::spawn_blocking;
 
 use crate::CHUNK_BYTES;
-use crate::error::Error;
 use crate::meta::WallTime;
 use crate::random::random;
 use crate::transfer::file_name::explain;
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
 use crate::transfer::partial_writer::PartialWriter;
 use crate::transfer::permissions::{PERMISSIONS, inherit};
-use crate::transfer::sink::Sink;
 
 const DIRECTORY_FLAGS: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
@@ -39,7 +36,7 @@ const DIRECTORY_FLAGS: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(
 /// cannot lead out of it.
 pub struct Folder {
     root: OwnedFd,
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// Whether a write has failed because the disk is full, or the quota is used up.
     is_full: AtomicBool,
     ignores_case: bool,
@@ -115,23 +112,6 @@ impl Folder {
         self.open_parent(&path.join("-"), true).map(drop)
     }
 
-    /// Opens a file of the folder for writing, and creates any missing parents. `written` is when the value
-    /// was written. It becomes the file's modification time, unless [`Sink::with_mtime`] finds a stored one.
-    pub async fn sink(
-        self: &Arc<Folder>,
-        path: &Path,
-        written: Option<WallTime>,
-    ) -> Result<Sink<'static>, Error> {
-        let name = self.path.join(path).display().to_string();
-        let folder = self.clone();
-        let path = path.to_path_buf();
-        let folder_file = spawn_blocking(move || folder.create_file(&path, written)).await;
-        match folder_file.expect("opening a file does not panic") {
-            Ok(folder_file) => Ok(Sink::folder_file(name, folder_file)),
-            Err(error) => Err(Error::file(format!("cannot write {name}"), error)),
-        }
-    }
-
     /// Makes all files durable.
     pub fn sync(&self) -> io::Result<()> {
         syncfs(&self.root)?;
@@ -144,7 +124,12 @@ impl Folder {
         }
     }
 
-    fn create_file(self: &Arc<Folder>, path: &Path, written_at: Option<WallTime>) -> io::Result<FolderFile> {
+    /// Begins the download of a file, and creates any missing parents. Blocks on the disk.
+    pub(super) fn create_file(
+        self: &Arc<Folder>,
+        path: &Path,
+        written_at: Option<WallTime>,
+    ) -> io::Result<FolderFile> {
         let directory = self.open_parent(path, true).inspect_err(|error| self.record_if_full(error))?;
         // This path leads to the directory that was opened, even if that is renamed or replaced meanwhile.
         let name = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name_of(path)?);
@@ -277,6 +262,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use crate::error::Error;
     use crate::transfer::sink::tests::names;
 
     async fn write(folder: &Arc<Folder>, path: &str, bytes: &[u8]) -> Result<(), Error> {

@@ -8,6 +8,7 @@
 use std::io::{self, ErrorKind};
 use std::os::fd::AsFd as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use tokio::fs::File;
@@ -15,7 +16,8 @@ use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::spawn_blocking;
 
 use crate::error::{Error, Kind};
-use crate::transfer::folder::FolderFile;
+use crate::meta::WallTime;
+use crate::transfer::folder::{Folder, FolderFile};
 use crate::transfer::partial_file::try_set_mtime;
 use crate::transfer::partial_writer::PartialWriter;
 use crate::transfer::target::TargetFile;
@@ -94,11 +96,6 @@ impl<'a> Sink<'a> {
     #[doc(hidden)]
     pub fn standard(name: &str, stream: std::fs::File) -> Sink<'static> {
         Sink::new(name.into(), Output::Standard(File::from_std(stream)))
-    }
-
-    /// Writes to a file of a [`Folder`](crate::Folder).
-    pub(crate) fn folder_file(name: String, folder_file: FolderFile) -> Sink<'static> {
-        Sink::new(name, Output::FolderFile(Box::new(folder_file)))
     }
 
     fn new(name: String, output: Output<'_>) -> Sink<'_> {
@@ -181,6 +178,25 @@ impl<'a> Sink<'a> {
             error
         } else {
             Error { kind: Kind::File, ..error }
+        }
+    }
+}
+
+impl Folder {
+    /// Opens a file of the folder for writing, and creates any missing parents. `written` is when the value
+    /// was written. It becomes the file's modification time, unless [`Sink::with_mtime`] finds a stored one.
+    pub async fn sink(
+        self: &Arc<Folder>,
+        path: &Path,
+        written: Option<WallTime>,
+    ) -> Result<Sink<'static>, Error> {
+        let name = self.path.join(path).display().to_string();
+        let folder = self.clone();
+        let path = path.to_path_buf();
+        let folder_file = spawn_blocking(move || folder.create_file(&path, written)).await;
+        match folder_file.expect("opening a file does not panic") {
+            Ok(folder_file) => Ok(Sink::new(name, Output::FolderFile(Box::new(folder_file)))),
+            Err(error) => Err(Error::file(format!("cannot write {name}"), error)),
         }
     }
 }

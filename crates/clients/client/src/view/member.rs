@@ -3,7 +3,7 @@
 use proto::v1::{LearnerIntent, Member, MemberKind, StatusResponse};
 use rules::health::{is_far_behind, is_hung, thresholds::CONTACT_FRESH_MS};
 
-use super::features;
+use super::levels;
 
 /// A member's role in the membership: voter, learner, or outgoing voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl MemberView {
     /// Whether the member is known to run a version that cannot work beside this one.
     #[doc(hidden)]
     pub fn is_too_old(&self) -> bool {
-        features::is_below_floor(self.feature_level)
+        levels::is_below_floor(self.feature_level)
     }
 
     /// Names the member's version and the remedy, if the member is too old. That remedy suits only a cluster that

@@ -2,10 +2,9 @@
 
 use discovery::Peer;
 use proto::v1::{Member, Role, StatusResponse};
-
-use super::features;
 use rules::health::thresholds::CONTACT_FRESH_MS;
 
+use super::levels;
 use super::member::{MemberView, Standing, short_id};
 use crate::survey::{Survey, is_failover_address};
 
@@ -138,7 +137,7 @@ fn member_view(
         } else {
             member.last_contact_ms
         },
-        feature_level: features::supported_level(member, status.as_ref()),
+        feature_level: levels::supported_level(member, status.as_ref()),
         status,
     }
 }

@@ -14,6 +14,7 @@
 //!   needs a quorum needs one in each half.
 
 mod features;
+mod levels;
 mod lost;
 mod member;
 mod members;
@@ -29,9 +30,9 @@ use proto::v1::{Role, StatusResponse};
 use crate::cluster_id::ClusterId;
 use crate::survey::Survey;
 
-pub(crate) use features::is_too_old;
+pub(crate) use levels::is_too_old;
 #[doc(hidden)]
-pub use features::waits_for_floor;
+pub use levels::waits_for_floor;
 pub use lost::{LostView, UploadView};
 pub use member::{Intent, MemberView, Standing, short_id};
 pub use pending::{PendingView, predecessor};
