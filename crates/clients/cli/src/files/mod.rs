@@ -12,10 +12,12 @@
 //! - `source`: reads keys from the cluster, or from this board alone;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
-//! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
+//! - `watch`: stores files as they appear; `changes`: detects and queues them for it;
+//! - `mounts`: which disks are mounted;
 //! - `report`: the final summary; `in_flight`: the writes whose outcome it does not know yet.
 
 mod by_age;
+mod changes;
 mod equal_names;
 pub mod exclude;
 pub mod fetch;

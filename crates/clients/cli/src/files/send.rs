@@ -27,6 +27,7 @@ use tokio::time::sleep;
 use crate::{
     files::{
         by_age::{AgeSorter, Candidate},
+        changes::{PendingChanges, SMALL_MAX_BYTES},
         in_flight::{WriteEffect, WritesInFlight},
         prune::Inventory,
         remote_lookup::{RemoteLookup, has_bytes_of, has_hash, hash_from_medium},
@@ -34,7 +35,6 @@ use crate::{
         roots::UploadRoots,
         unstored::UnstoredFiles,
         walk::{LocalFile, WalkEntry},
-        watch::{PendingChanges, SMALL_MAX_BYTES},
     },
     json_output,
     messages::bucket_hint,

@@ -29,11 +29,11 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use crate::{
     files::{
+        changes::PendingChanges,
         exclude::Exclude,
         mounts::{MountTable, MountTracker},
         report::{TransferReport, is_fatal},
         unstored::UnstoredFiles,
-        watch::PendingChanges,
     },
     json_output,
     terminal::{

@@ -6,12 +6,12 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use super::{
-    growth::Growth,
-    queue::{ChangeKind, DuePath, Finding},
-    watcher::is_denied,
+use crate::files::{
+    by_age,
+    changes::{ChangeKind, DuePath, Finding, Growth, is_denied},
+    exclude::Exclude,
+    walk::LocalFile,
 };
-use crate::files::{by_age, exclude::Exclude, walk::LocalFile};
 
 /// The present state of a changed path.
 pub struct Inspection {

@@ -1,9 +1,8 @@
 //! `sync --watch`: stores the files of a folder as they appear, until the user ends the command.
 //!
-//! `watcher` records changed paths in the `queue`, which hands them out as *jobs*. This module runs the
-//! jobs: it `inspect`s their paths, and syncs them. `growth` spaces out the uploads of growing files. A *scan*
-//! syncs the whole folder instead. To *prune* is to delete the keys whose files are gone; keys in doubt are
-//! *withheld*.
+//! `files::changes` queues the changed paths, and hands them out as *jobs*. This module runs the
+//! jobs: it `inspect`s their paths, and syncs them. A *scan* syncs the whole folder instead. To *prune* is to
+//! delete the keys whose files are gone; keys in doubt are *withheld*.
 //!
 //! Promises:
 //! - A file is stored soon after its writer has closed it, or after it was renamed into the folder. It does
@@ -15,10 +14,7 @@
 //! - Disks that are mounted in the folder later, and files and folders that become readable later, are found
 //!   within seconds.
 
-mod growth;
 mod inspect;
-mod queue;
-mod watcher;
 
 use std::cell::RefCell;
 use std::fs::metadata;
@@ -35,6 +31,7 @@ use tokio::time::sleep;
 
 use crate::{
     files::{
+        changes::{ChangeKind, Finding, Job, Lane, PendingChanges, Watcher, is_denied},
         exclude::Exclude,
         mounts::MountTable,
         prune::{DeletionEvidence, KeyPruner, SyncHistory, WithheldKeys, has_files},
@@ -47,10 +44,6 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 use inspect::{Inspection, folder_name, inspect, may_change, name_of};
-pub use queue::SMALL_MAX_BYTES;
-use queue::{ChangeKind, Finding, Job, Lane};
-pub use watcher::PendingChanges;
-use watcher::{Watcher, is_denied};
 
 /// How often the folder itself, the mounts in it and its unreadable paths are checked.
 const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
