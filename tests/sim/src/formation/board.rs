@@ -6,7 +6,7 @@ use raft::NodeId;
 use replica::{Formation, Plan, Sighting, Step};
 use storage::Formation as Record;
 
-use super::{Ledger, Setup};
+use super::{Flaw, Ledger, Setup};
 
 /// How long a node's answer stays valid.
 pub const SIGHTING_MAX_TICKS: u64 = 30;
@@ -29,17 +29,6 @@ struct Process {
     /// A record that is being written, and the tick at which it reaches the disk.
     writing: Option<(u64, Record)>,
     waits: String,
-}
-
-/// An intentional bug. Checks that miss all of these would be worthless.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
-    /// A node announces a promise while it is still being written.
-    SentBeforeDurable,
-    /// A waiting node makes another promise, as if it had not made one yet.
-    SecondPromise,
-    /// Promises of a majority are accepted as if all nodes had promised.
-    MajorityIsEnough,
 }
 
 impl Board {

@@ -17,7 +17,7 @@ mod ledger;
 mod scenario;
 mod world;
 
-pub use board::{Board, Flaw};
+pub use board::Board;
 pub use ledger::Ledger;
-pub use scenario::{FaultRates, Scenario, Setup};
+pub use scenario::{FaultRates, Flaw, Scenario, Setup};
 pub use world::{World, is_noticed};

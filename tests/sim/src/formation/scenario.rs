@@ -1,8 +1,7 @@
-//! The starting point of a run: the boards, their plans, and the frequency of faults.
+//! The starting point of a run: the boards, their plans, the frequency of faults, and any intentional bug.
 
 use replica::Plan;
 
-use super::Flaw;
 use crate::Rng;
 
 /// The maximum number of boards on a LAN.
@@ -39,6 +38,17 @@ pub struct FaultRates {
     pub cut: u64,
     /// An operator restarts a board with another plan.
     pub replan: u64,
+}
+
+/// An intentional bug. Checks that miss all of these would be worthless.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// A node announces a promise while it is still being written.
+    SentBeforeDurable,
+    /// A waiting node makes another promise, as if it had not made one yet.
+    SecondPromise,
+    /// Promises of a majority are accepted as if all nodes had promised.
+    MajorityIsEnough,
 }
 
 impl FaultRates {

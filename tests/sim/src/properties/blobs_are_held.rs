@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use raft::{Index, LogId, Membership, NodeId};
 use replica::{blobs::GarbageCandidates, state::BlobRef};
 
-use super::{Property, Verdict, joined};
+use super::{Property, Verdict};
 
 pub type Hash = [u8; 32];
 
@@ -79,4 +79,14 @@ impl BlobsAreHeld {
         let lost = live.iter().find(|hash| !is_held(hash));
         Property::BlobsAreHeld.holds(lost.is_none(), || format!("nobody holds the blob {lost:x?} any more"))
     }
+}
+
+/// Combines the hashes of parts into a stand-in for the hash of the whole value. A single part keeps its
+/// hash.
+pub fn joined<'a>(parts: impl IntoIterator<Item = &'a Hash>) -> Hash {
+    parts.into_iter().fold(Hash::default(), |mut hash, part| {
+        hash.rotate_left(5);
+        hash.iter_mut().zip(part).for_each(|(byte, other)| *byte ^= other);
+        hash
+    })
 }

@@ -28,7 +28,7 @@ mod trash;
 mod uploads;
 mod watches;
 
-pub use blobs_are_held::{BlobsAreHeld, Hash};
+pub use blobs_are_held::{BlobsAreHeld, Hash, joined};
 pub use committed_is_immutable::CommittedIsImmutable;
 pub use durable_on_a_quorum::DurableOnAQuorum;
 pub use election_safety::ElectionSafety;
@@ -43,7 +43,7 @@ pub use retention::{Retention, is_in_bucket};
 pub use state_machine_safety::StateMachineSafety;
 pub use tokens::Tokens;
 pub use trash::Trash;
-pub use uploads::{Uploads, joined};
+pub use uploads::Uploads;
 pub use {
     acked_is_durable::{AckedEntries, acked_is_durable, acked_is_the_leaders},
     honest_disks::{check_may_send, suspected},

@@ -120,13 +120,3 @@ impl Uploads {
         self.lists.entry(list).or_default().push((index, parts));
     }
 }
-
-/// Combines the hashes of parts into a stand-in for the hash of the whole value. A single part keeps its
-/// hash.
-pub fn joined<'a>(parts: impl IntoIterator<Item = &'a Hash>) -> Hash {
-    parts.into_iter().fold(Hash::default(), |mut hash, part| {
-        hash.rotate_left(5);
-        hash.iter_mut().zip(part).for_each(|(byte, other)| *byte ^= other);
-        hash
-    })
-}
