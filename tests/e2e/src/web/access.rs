@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::{Request, Response};
+use super::{AccessKey, Request, Response};
 use crate::cluster::Cluster;
 use crate::deadline::eventually;
 use crate::node::Node;
@@ -16,12 +16,6 @@ use crate::node::Node;
 /// its feature level.
 const READY_LIMIT_S: u64 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-#[derive(Clone, Debug)]
-pub struct AccessKey {
-    pub id: String,
-    pub secret: String,
-}
 
 /// The HTTP endpoint of one node, with an access key that signs all requests.
 #[derive(Clone, Debug)]

@@ -10,10 +10,11 @@ mod response;
 mod signature;
 mod utc;
 
-pub use access::{AccessKey, Endpoint};
+pub use access::Endpoint;
 pub use connection::Connection;
 pub use paused::PausedUpload;
 pub use program::{Finished, Program, Running};
 pub use request::Request;
 pub use response::Response;
+pub use signature::AccessKey;
 pub use utc::utc;

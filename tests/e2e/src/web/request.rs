@@ -1,19 +1,16 @@
 //! One request over a connection of its own. Nothing in it is checked or corrected, so tests can send what no
-//! other client would.
+//! other client would. The methods that add an access key are in `signature`.
 
 use std::io;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::signature::sign;
-use super::{AccessKey, Response};
+use super::Response;
 
 /// The default timeout. It is long, because a node repeats a write for half a minute before it says that the
 /// outcome is unknown.
@@ -82,22 +79,6 @@ impl Request {
     /// Leaves the body out of the signature, as a presigned URL does.
     pub fn with_unsigned_body(self) -> Request {
         Request { signs_body: false, ..self }
-    }
-
-    /// Signs everything that was added so far.
-    pub fn signed(self, key: &AccessKey) -> Request {
-        self.signed_at(key, SystemTime::now())
-    }
-
-    pub fn signed_at(mut self, key: &AccessKey, time: SystemTime) -> Request {
-        sign(&mut self, key, time);
-        self
-    }
-
-    /// Adds Basic authentication with the key's id and secret, as cameras and browsers send them.
-    pub fn with_password(self, key: &AccessKey) -> Request {
-        let login = STANDARD.encode(format!("{}:{}", key.id, key.secret));
-        self.header("authorization", &format!("Basic {login}"))
     }
 
     /// Sends the request once, over a new connection.

@@ -1,19 +1,45 @@
-//! AWS Signature Version 4 in request headers.
+//! An access key, and the request headers that prove it: AWS Signature Version 4, or Basic authentication.
 
 use std::time::SystemTime;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 
-use super::{AccessKey, Request, utc};
+use super::{Request, utc};
 
 const REGION: &str = "us-east-1";
 /// The size of the longest body that is signed. A longer one is sent unsigned, as most programs do.
 const SIGNED_BODY_MAX_BYTES: usize = 1 << 20;
 
+#[derive(Clone, Debug)]
+pub struct AccessKey {
+    pub id: String,
+    pub secret: String,
+}
+
+impl Request {
+    /// Signs everything that was added so far.
+    pub fn signed(self, key: &AccessKey) -> Request {
+        self.signed_at(key, SystemTime::now())
+    }
+
+    pub fn signed_at(mut self, key: &AccessKey, time: SystemTime) -> Request {
+        sign(&mut self, key, time);
+        self
+    }
+
+    /// Adds Basic authentication with the key's id and secret, as cameras and browsers send them.
+    pub fn with_password(self, key: &AccessKey) -> Request {
+        let login = STANDARD.encode(format!("{}:{}", key.id, key.secret));
+        self.header("authorization", &format!("Basic {login}"))
+    }
+}
+
 /// Adds the headers that sign the request with `key`. The signature covers the method, path, query and
 /// headers, and also a short body if `signs_body` is set.
-pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
+fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let time = utc(at).replace(['-', ':'], "") + "Z";
     let day = &time[..8];
     let body_bytes: usize = request.body.iter().map(|chunk| chunk.len()).sum();
