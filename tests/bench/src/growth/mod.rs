@@ -5,6 +5,7 @@
 //! - `costs` measures the CPU time of each task.
 //! - `busy` measures the peak memory while everything happens at once.
 //! - `catch_up` measures a new node in a cluster of three, and `refill` does so on models of SD cards.
+//!   `new_node` has the steps that both take.
 //!
 //! The node skips its syncs while it is filled, but not while it is measured. With `--beside-build`, that
 //! program writes the pictures, and both builds take turns on the same data directory.
@@ -14,6 +15,7 @@ mod camera_node;
 mod cameras;
 mod catch_up;
 mod costs;
+mod new_node;
 mod page;
 mod refill;
 

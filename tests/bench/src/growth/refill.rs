@@ -21,9 +21,9 @@ use rustix::{
 use tokio::{sync::oneshot, time::sleep};
 
 use super::{
-    cameras,
-    catch_up::{filled_cluster, replace, timed_copy, wait_all_complete},
-    ms, percentile,
+    cameras, ms,
+    new_node::{filled_cluster, replace, timed_copy, wait_all_complete},
+    percentile,
 };
 use crate::{
     Scale, Table,

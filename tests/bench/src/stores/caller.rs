@@ -5,7 +5,7 @@ use client::{Client, Value};
 use e2e::call_raw;
 use tonic::transport::Channel;
 
-use super::nats::NatsClient;
+use super::nats_client::NatsClient;
 use crate::VALUE_BYTES;
 
 #[derive(Clone)]

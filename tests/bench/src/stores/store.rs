@@ -9,7 +9,7 @@ use prost::Message;
 use proto::v1;
 use tonic::transport::{Channel, Endpoint};
 
-use super::{Caller, Etcd, Nats, Noop, caller::Methods};
+use super::{Caller, caller::Methods};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -114,39 +114,6 @@ impl Store for RustyKv<'_> {
 
                 (0..clients).map(|number| Caller::Library(handles[number % handle_count].clone())).collect()
             }
-        }
-    }
-}
-
-/// The store to compare with.
-pub enum OtherStore {
-    Etcd(Etcd),
-    Nats(Nats),
-    Noop(Noop),
-}
-
-impl Store for OtherStore {
-    fn name(&self) -> &'static str {
-        match self {
-            OtherStore::Etcd(etcd) => etcd.name(),
-            OtherStore::Nats(nats) => nats.name(),
-            OtherStore::Noop(noop) => noop.name(),
-        }
-    }
-
-    fn pids(&self) -> Vec<u32> {
-        match self {
-            OtherStore::Etcd(etcd) => etcd.pids(),
-            OtherStore::Nats(nats) => nats.pids(),
-            OtherStore::Noop(noop) => noop.pids(),
-        }
-    }
-
-    async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
-        match self {
-            OtherStore::Etcd(etcd) => etcd.callers(clients, connections).await,
-            OtherStore::Nats(nats) => nats.callers(clients, connections).await,
-            OtherStore::Noop(noop) => noop.callers(clients, connections).await,
         }
     }
 }
