@@ -2,6 +2,16 @@
 
 IMAGES is the directory of make-card, PACKAGES has the arm64 packages, and CLIENT is the command line for this machine.
 The part `power` continues with the cards of `cluster` if these have the same packages.
+
+The parts:
+- `cluster`: `apt install` of the real packages; the README's commands, with mDNS; a camera at the shared address
+  while its holder stops; thumbnails; a backup by its unit.
+- `power`: all boards lose power under uploads; one loses it while `apt upgrade` unpacks, another while it configures.
+- `turns`: each board loses power in turn, under uploads.
+- `pi3`: one board with the Pi 3's chip and SD controller stores pictures, and loses power.
+
+Every board must then return every acknowledged file, and no unit may have been killed for memory or by its system
+call filter.
 """
 
 import hashlib
