@@ -25,7 +25,7 @@ use tokio::{
     task::yield_now,
 };
 
-use super::{Watchdog, main_loop::EngineLoop};
+use super::Watchdog;
 
 /// Limit on the waiting messages of all peers together. The leader's window per peer keeps
 /// their size within a few MiB.
@@ -103,6 +103,23 @@ pub struct PendingInput {
     pub stop: bool,
 }
 
+/// The engine, as the inbox runs it. The engine's disk threads deliver their results to the inbox, so the inbox
+/// does not know them.
+pub(super) trait MainLoop: Send {
+    /// Runs one iteration: feeds the queued input and the elapsed ticks to the replica, and carries out its
+    /// effects.
+    fn run_once(&mut self, pending: PendingInput);
+
+    /// The time of the next iteration, if no input arrives before it.
+    fn wake_at(&self) -> Instant;
+
+    /// The number of requests awaiting a reply.
+    fn in_flight(&self) -> usize;
+
+    /// Waits until the threads that do the disk work have finished.
+    fn end(self: Box<Self>);
+}
+
 /// The engine's input queues. Adding input may run the engine on the calling thread.
 pub struct Inbox {
     pending: Mutex<PendingInput>,
@@ -112,7 +129,7 @@ pub struct Inbox {
     is_woken: AtomicBool,
     requests_max: usize,
     /// The engine, run by whichever thread has input for it. `None` before it starts and after it ends.
-    engine: Mutex<Option<EngineLoop>>,
+    engine: Mutex<Option<Box<dyn MainLoop>>>,
     /// Requests still awaiting a reply after the last iteration.
     in_flight: AtomicUsize,
 }
@@ -217,13 +234,13 @@ impl Inbox {
         for _ in 0..ITERATIONS_MAX {
             {
                 let Ok(mut engine) = self.engine.try_lock() else { return };
-                let Some(engine) = &mut *engine else { return };
-                let planned_wake_at = engine.ticker.wake_at();
+                let Some(engine) = engine.as_deref_mut() else { return };
+                let planned_wake_at = engine.wake_at();
                 if !self.run_once(engine) {
                     return;
                 }
                 // The engine's own thread would sleep past the new, earlier deadline.
-                if engine.ticker.wake_at() < planned_wake_at {
+                if engine.wake_at() < planned_wake_at {
                     self.wake();
                 }
             }
@@ -238,7 +255,7 @@ impl Inbox {
     }
 
     /// Runs one iteration. Returns whether the engine is still running.
-    fn run_once(&self, engine: &mut EngineLoop) -> bool {
+    fn run_once(&self, engine: &mut dyn MainLoop) -> bool {
         let pending = {
             let mut pending = self.pending.lock().unwrap();
             if pending.stop {
@@ -253,8 +270,8 @@ impl Inbox {
     }
 
     /// Runs the engine until it is stopped. This is the body of the engine's own thread.
-    pub(super) fn run(&self, engine: EngineLoop, watchdog: &Watchdog) {
-        let mut wake_at = engine.ticker.wake_at();
+    pub(super) fn run(&self, engine: Box<dyn MainLoop>, watchdog: &Watchdog) {
+        let mut wake_at = engine.wake_at();
         *self.engine.lock().unwrap() = Some(engine);
 
         loop {
@@ -262,9 +279,9 @@ impl Inbox {
             watchdog.begin_step();
 
             let mut engine = self.engine.lock().unwrap();
-            let running = engine.as_mut().expect("only this thread ends it");
+            let running = engine.as_deref_mut().expect("only this thread ends it");
             if self.run_once(running) {
-                wake_at = running.ticker.wake_at();
+                wake_at = running.wake_at();
             } else {
                 let stopped_engine = engine.take().expect("only this thread ends it");
                 drop(engine);

@@ -12,7 +12,11 @@ use tokio::sync::watch;
 
 use super::{
     EngineStatus, MarkSuspect, OfferedSnapshot, OutboundQueues, ReplyTo, Request, SnapshotRequest, Worker,
-    apply, apply_pace::ApplyPace, blocked_writes::BlockedWrites, inbox::PendingInput, maintenance, persist,
+    apply,
+    apply_pace::ApplyPace,
+    blocked_writes::BlockedWrites,
+    inbox::{MainLoop, PendingInput},
+    maintenance, persist,
     ticker::Ticker,
 };
 use crate::{
@@ -66,10 +70,8 @@ pub(super) struct EngineLoop {
     pub fatal: FatalErrors,
 }
 
-impl EngineLoop {
-    /// Runs one iteration: feeds the queued input and the elapsed ticks to the replica, and carries out its
-    /// effects.
-    pub fn run_once(&mut self, pending: PendingInput) {
+impl MainLoop for EngineLoop {
+    fn run_once(&mut self, pending: PendingInput) {
         let now = Instant::now();
         let was_sleeping = self.ticker.is_sleeping();
 
@@ -116,19 +118,23 @@ impl EngineLoop {
         }
     }
 
-    /// The number of requests awaiting a reply.
-    pub fn in_flight(&self) -> usize {
+    fn wake_at(&self) -> Instant {
+        self.ticker.wake_at()
+    }
+
+    fn in_flight(&self) -> usize {
         self.tickets.len()
     }
 
-    /// Waits until the threads that do the disk work have finished.
-    pub fn end(self) {
+    fn end(self: Box<Self>) {
         self.workers.persist.join();
         self.workers.apply.join();
         self.workers.log_reads.join();
         self.workers.maintenance.join();
     }
+}
 
+impl EngineLoop {
     fn tick(&mut self, ticks: u32) {
         for _ in 0..ticks {
             self.replica.handle(Input::Tick);

@@ -212,7 +212,7 @@ impl Engine {
             .spawn({
                 let inbox = inbox.clone();
                 let watchdog = watchdog.clone();
-                move || inbox.run(main_loop, &watchdog)
+                move || inbox.run(Box::new(main_loop), &watchdog)
             })
             .expect("the system has threads left");
 
