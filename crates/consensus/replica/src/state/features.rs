@@ -6,9 +6,10 @@ use storage::{StateStore, Write};
 use super::{
     ApplyBatch, Outcome,
     layout::{ACTIVE_LEVEL, CLOCK},
+    table::number,
     trust,
 };
-use crate::{Error, LEVEL, Malformed, levels};
+use crate::{Error, LEVEL, levels};
 
 /// The feature level that all members agreed on. It never decreases.
 pub fn level(store: &dyn StateStore) -> Result<u32, Error> {
@@ -77,10 +78,4 @@ impl ApplyBatch<'_> {
         }
         Ok(Outcome::Housekeeping)
     }
-}
-
-/// Reads a record that is one big-endian `u64`.
-pub(super) fn number(store: &dyn StateStore, key: &[u8]) -> Result<Option<u64>, Error> {
-    let read = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed("number"));
-    Ok(store.peek(key, read)?.transpose()?)
 }

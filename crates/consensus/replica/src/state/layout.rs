@@ -5,6 +5,9 @@
 //! key. A number in parentheses is the feature level from which the record or its format exists. A *revision*
 //! is the log index of a write, and an *ordinal* tells the writes of one transaction apart.
 
+/// The ordinal that marks a moved value. No transaction writes enough values to reach it.
+pub const MOVED_ORDINAL: u16 = u16::MAX;
+
 /// Defines a constant for each prefix, and the list `$all` of them for the test below.
 macro_rules! prefixes {
     ($all:ident: $type:ty; $($(#[$doc:meta])* $name:ident = $prefix:literal;)*) => {

@@ -15,7 +15,7 @@ use raft::{
 use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
-use super::{ApplyBatch, Table, features::number, layout};
+use super::{ApplyBatch, Table, layout, table::number};
 use crate::{Error, WallTime};
 
 pub const LOCK_NAME_MAX_BYTES: usize = 256;

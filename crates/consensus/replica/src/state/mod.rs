@@ -92,6 +92,7 @@ pub use features::{cluster_time, expiry_time, level};
 use formats::{decode, encode};
 pub use incidents::{INCIDENTS_MAX, Incident, IncidentChange, incidents};
 pub use last_used::{Credential, UsedCredential, last_use};
+pub use layout::MOVED_ORDINAL;
 use layout::{KEYS, PART_REFERENCES};
 pub use locks::{
     FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
@@ -106,7 +107,7 @@ pub use mirrors::{
     MIRRORS_MAX, Mirror, MirrorChange, MirrorPosition, MirrorProof, MirrorSettings, MirrorStatus, Revisions,
     WrittenFiles, mirror_lock, mirrors, written_files,
 };
-pub use moves::{MOVED_ORDINAL, is_same_bucket};
+pub use moves::is_same_bucket;
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{
     AlbumStep, CameraTotals, CaptureTime, EXIF_TIME, FileTime, IndexEntry, Media, Picture, PictureList,

@@ -13,12 +13,11 @@ use storage::Write;
 
 use super::{
     ApplyBatch, DeleteReason, Meta, NewValue, ObjectOutcome, Outcome, RecordHeader, buckets, decode, encode,
-    get, layout::MOVES, trash::MoveTarget,
+    get,
+    layout::{MOVED_ORDINAL, MOVES},
+    trash::MoveTarget,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
-
-/// The ordinal that marks a moved value. No transaction writes enough values to reach it.
-pub const MOVED_ORDINAL: u16 = u16::MAX;
 
 /// The revision and the ordinal of the write with which a value arrived in its bucket.
 pub(super) type Arrival = (Index, u16);

@@ -15,7 +15,6 @@ use storage::{Scan, StateStore};
 
 use super::{
     KEYS, end_of_prefix,
-    pictures::has_picture_signature,
     separate_values::{self, SeparateValue, ValueLocation},
 };
 use crate::{Error, Etag, Key, Malformed, Metadata, Value, WallTime};
@@ -90,7 +89,7 @@ pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
         // from one view.
         let end = Some([&start[..], &[0]].concat());
         let scan = Scan { start, end, max_items: 1, max_bytes: usize::MAX };
-        if let Some((_, record)) = store.scan_joined(&scan, &separate_values::value_key)?.pop() {
+        if let Some((_, record)) = store.scan_joined(&scan, &value_key)?.pop() {
             return Ok(Some(Record::decode(&record)?.owned()));
         }
     }
@@ -107,7 +106,7 @@ pub fn get_cached(store: &dyn StateStore, key: &Key) -> Option<Option<Record>> {
 
 /// Decodes a stored record; `None` if its value is separate.
 fn decode_if_whole(bytes: &[u8]) -> Result<Option<Record>, Malformed> {
-    match separate_values::value_key(bytes) {
+    match value_key(bytes) {
         Some(_) => Ok(None),
         None => Record::decode(bytes).map(|record| Some(record.owned())),
     }
@@ -143,8 +142,7 @@ pub fn records(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Record)>, Error> {
-    let page =
-        store.scan_joined(&page_scan(prefix, from, max_items, max_bytes), &separate_values::value_key)?;
+    let page = store.scan_joined(&page_scan(prefix, from, max_items, max_bytes), &value_key)?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::decode(&record)?.owned()))).collect()
 }
 
@@ -160,7 +158,7 @@ pub fn salvaged_records(
         let (Some(SeparateValue { hash, size, .. }), bare) = SeparateValue::split(stored)? else {
             return Ok(Record::decode(stored)?.owned());
         };
-        match store.get(&separate_values::value_key(stored).ok_or(Malformed("record"))?) {
+        match store.get(&value_key(stored).ok_or(Malformed("record"))?) {
             Err(storage::Error::DamagedValue { .. }) => {
                 Ok(Record { value: Value::Blob { hash, size: size.into() }, ..Record::decode(bare)?.owned() })
             }
@@ -420,6 +418,28 @@ impl RecordHeader {
     }
 }
 
+/// Whether a value begins like a JPEG, PNG, GIF or WebP file. The picture index depends on this list, so it is
+/// frozen at feature level 6.
+pub(super) fn has_picture_signature(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0xff, 0xd8, 0xff, ..]
+            | [0x89, b'P', b'N', b'G', ..]
+            | [b'G', b'I', b'F', b'8', ..]
+            | [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..]
+    )
+}
+
 pub(super) fn record_key(key: &[u8]) -> Vec<u8> {
     [&[KEYS], key].concat()
+}
+
+/// Returns the database key of a stored record's separate value, if it has one. A malformed record gives
+/// `None` here, and is reported when it is decoded.
+pub(super) fn value_key(record: &[u8]) -> Option<Vec<u8>> {
+    // Every read calls this, so most records are ruled out by their first byte.
+    if !matches!(record, [separate_values::FORMAT | separate_values::SHARED_FORMAT, ..]) {
+        return None;
+    }
+    Record::decode_header(record).ok()?.location.map(ValueLocation::key)
 }

@@ -12,7 +12,8 @@ use storage::{Scan, StateStore, Write};
 use super::{
     KEYS, Record, TrashEntry, end_of_prefix,
     layout::{TRASH_ENTRIES, VALUES},
-    separate_values::{self, SeparateValue, ValueLocation},
+    record::value_key,
+    separate_values::{SeparateValue, ValueLocation},
 };
 use crate::Error;
 
@@ -101,7 +102,7 @@ pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<V
                     _ => TrashEntry::decode(&key, &record).map(|entry| (entry.key, entry.record))?,
                 };
                 if let (Some(SeparateValue { hash, .. }), _) = SeparateValue::split(&record)?
-                    && let Some(value_key) = separate_values::value_key(&record)
+                    && let Some(value_key) = value_key(&record)
                     && wanted.remove(&value_key)
                 {
                     owners.push((value_key, Owner { key, hash }));

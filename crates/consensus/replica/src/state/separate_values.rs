@@ -14,13 +14,13 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{MOVED_ORDINAL, Record, layout::VALUES};
+use super::layout::{MOVED_ORDINAL, VALUES};
 use crate::Malformed;
 
 /// The first byte of a record whose value is stored separately.
-const FORMAT: u8 = 4;
+pub(super) const FORMAT: u8 = 4;
 /// As format 4, with the location of a value that another write has stored.
-const SHARED_FORMAT: u8 = 5;
+pub(super) const SHARED_FORMAT: u8 = 5;
 const HASH_BYTES: usize = 32;
 
 /// The description of a separate value, at the start of its key's record.
@@ -72,18 +72,8 @@ impl SeparateValue {
     }
 }
 
-/// Returns the database key of a stored record's separate value, if it has one. A malformed record gives
-/// `None` here, and is reported when it is decoded.
-pub(super) fn value_key(record: &[u8]) -> Option<Vec<u8>> {
-    // Every read calls this, so most records are ruled out by their first byte.
-    if !matches!(record, [FORMAT | SHARED_FORMAT, ..]) {
-        return None;
-    }
-    Record::decode_header(record).ok()?.location.map(ValueLocation::key)
-}
-
 impl ValueLocation {
-    /// Returns the location for the write with this revision and [`Record::ordinal`].
+    /// Returns the location for the write with this revision and [`Record::ordinal`](super::Record::ordinal).
     pub fn of(revision: Index, ordinal: u16) -> ValueLocation {
         // A move stores its value where a copy does, which is where a repair looks for it.
         ValueLocation { revision, ordinal: if ordinal == MOVED_ORDINAL { 0 } else { ordinal } }

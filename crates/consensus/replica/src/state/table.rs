@@ -85,6 +85,12 @@ impl Id for u64 {
     }
 }
 
+/// Reads a record that is one big-endian `u64`.
+pub(super) fn number(store: &dyn StateStore, key: &[u8]) -> Result<Option<u64>, Error> {
+    let read = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed("number"));
+    Ok(store.peek(key, read)?.transpose()?)
+}
+
 /// Returns the first key after all that begin with `prefix`. Returns `None` if there is no such key, because
 /// the prefix is empty or all `0xff`.
 pub(super) fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {

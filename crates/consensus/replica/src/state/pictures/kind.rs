@@ -2,6 +2,7 @@
 //! rules, so they are frozen at feature level 6, unlike `rules::media`.
 
 use super::IndexCandidate;
+use crate::state::record::has_picture_signature;
 
 const PICTURES: [&str; 9] = ["jpg", "jpeg", "png", "gif", "webp", "heic", "avif", "bmp", "tif"];
 const VIDEOS: [&str; 10] = ["mp4", "m4v", "mov", "avi", "mkv", "webm", "dav", "264", "h264", "mjpeg"];
@@ -55,17 +56,6 @@ impl MediaKind {
 /// returns `None`, and no command can add the value either. For `is_plain`, see `RecordHeader`.
 pub(super) fn may_be_indexed(key: &[u8], is_plain: bool) -> bool {
     file_name(key).is_some_and(|name| !is_plain || extension(name).is_some())
-}
-
-/// Whether a value begins like a JPEG, PNG, GIF or WebP file.
-pub(in crate::state) fn has_picture_signature(bytes: &[u8]) -> bool {
-    matches!(
-        bytes,
-        [0xff, 0xd8, 0xff, ..]
-            | [0x89, b'P', b'N', b'G', ..]
-            | [b'G', b'I', b'F', b'8', ..]
-            | [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..]
-    )
 }
 
 /// Returns the part of a key after its last slash; `None` if it has no slash, or ends with one.

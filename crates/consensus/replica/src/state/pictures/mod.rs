@@ -26,7 +26,6 @@ pub use self::albums::{
     is_indexed, media, timeline,
 };
 use self::kind::MediaKind;
-pub(super) use self::kind::has_picture_signature;
 pub use self::names::{CaptureTime, EXIF_TIME, camera_of};
 use super::{
     ApplyBatch, HeadValue, MOVED_ORDINAL, Outcome, RecordHeader, decode, encode, end_of_prefix, features,

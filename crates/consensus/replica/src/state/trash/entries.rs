@@ -15,8 +15,7 @@ use crate::{
         head,
         layout::{TRASH_ENTRIES, TRASH_LISTS, TRASH_REFERENCES},
         moves::InheritedAge,
-        record::RecordHeader,
-        separate_values,
+        record::{RecordHeader, value_key},
     },
 };
 
@@ -227,7 +226,7 @@ pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Ve
 
 /// Reads an entry's record including a separate value. This can fail because that value is damaged.
 pub fn trashed_record(store: &dyn StateStore, entry: &TrashEntry) -> Result<Record, Error> {
-    let value = separate_values::value_key(&entry.record).map(|key| store.get(&key)).transpose()?.flatten();
+    let value = value_key(&entry.record).map(|key| store.get(&key)).transpose()?.flatten();
     Ok(Record::decode(&[&entry.record[..], &value.unwrap_or_default()].concat())?.owned())
 }
 
