@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
 use super::last_used::{Credential, LAST_USED, last_use};
-use super::{AUTHORITY_MAX_BYTES, ApplyBatch, AuthorityRecord, Logouts, ObjectOutcome, Table, layout, level};
+use super::logouts::{LOGOUTS, Logouts, logouts};
+use super::{AUTHORITY_MAX_BYTES, ApplyBatch, AuthorityRecord, ObjectOutcome, Table, layout, level};
 use crate::{Error, KEY_MAX_BYTES, WallTime, levels};
 
 /// How many access keys a cluster can have.
@@ -248,6 +249,19 @@ impl ApplyBatch<'_> {
         self.writes.push(ACCESS_KEYS.put(id, &key));
         self.writes.push(ROTATIONS.put(id, &rotation));
         self.forget_logouts(id)?;
+        Ok(ObjectOutcome::Changed)
+    }
+
+    /// Adds to the logouts of the access key `id`. The outcome is `Unchanged` if there is no such key.
+    fn log_out(&mut self, id: &str, added: Logouts, now: WallTime) -> Result<ObjectOutcome, Error> {
+        let before = logouts(self.store, id)?;
+        let mut after = before.clone();
+        after.merge(added, now);
+        if after == before || access_key(self.store, id)?.is_none() {
+            return Ok(ObjectOutcome::Unchanged);
+        }
+
+        self.writes.push(LOGOUTS.put(id, &after));
         Ok(ObjectOutcome::Changed)
     }
 }

@@ -1,6 +1,9 @@
 //! The records of users' logins (level 7). A *login* is a client certificate with its private key, and is
 //! identified by the client id in the certificate. A user gets one by presenting a *token*.
 //!
+//! The command that records the use of a login or an access key (`last_used`) is applied here too, because it
+//! adds the record of a login that has none.
+//!
 //! Invariants:
 //! - no entry takes a revocation back;
 //! - a record is deleted only to make space, and only when no certificate with its id can be valid any more: all
@@ -13,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
 use super::{
-    ApplyBatch, ObjectOutcome, Table, TokenId, Trust, TrustChange,
+    ApplyBatch, LOGIN_NAME_MAX_BYTES, ObjectOutcome, Table, TokenId, Trust, TrustChange, access_key,
     last_used::{Credential, LAST_USED},
     layout, token, trust,
 };
@@ -23,7 +26,6 @@ use crate::{Error, KEY_MAX_BYTES, WallTime};
 pub const LOGINS_MAX: usize = 4_096;
 /// The most records in all: `LOGINS_MAX`, and a reserve for logins of earlier versions and from backups.
 pub const LOGIN_RECORDS_MAX: usize = LOGINS_MAX + 512;
-pub const LOGIN_NAME_MAX_BYTES: usize = 128;
 /// How long a login stays current after it has expired, because nodes differ a little in the cluster time by
 /// which they sign and verify.
 const EXPIRY_MARGIN_S: u64 = 86_400;
@@ -70,6 +72,23 @@ impl Login {
     pub fn is_current(&self, trust: &Trust) -> bool {
         self.valid_until.saturating_add(EXPIRY_MARGIN_S) >= trust.time
             && trust.authorities.iter().any(|authority| authority.hash == self.authority)
+    }
+}
+
+/// The credential in a command that records a use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UsedCredential {
+    /// Carries the whole record, to add it if it is missing, as it is for a login of an earlier version.
+    Login(Login),
+    AccessKey(String),
+}
+
+impl UsedCredential {
+    pub fn credential(&self) -> Credential {
+        match self {
+            UsedCredential::Login(login) => Credential::Login(login.id),
+            UsedCredential::AccessKey(id) => Credential::AccessKey(id.clone()),
+        }
     }
 }
 
@@ -126,6 +145,27 @@ impl ApplyBatch<'_> {
                 outcome
             }
         })
+    }
+
+    /// Records that the credential was used at `at`, adding the record of an unlisted login first. The
+    /// outcome is `Unchanged` if the credential is revoked, or has no record and cannot get one.
+    pub(super) fn record_use(&mut self, used: UsedCredential, at: WallTime) -> Result<ObjectOutcome, Error> {
+        let credential = used.credential();
+        let exists = match used {
+            UsedCredential::AccessKey(id) => access_key(self.store, &id)?.is_some(),
+            UsedCredential::Login(used) if is_listed(self.store, used.id)? => {
+                login(self.store, used.id)?.is_some_and(|login| login.revoked.is_none())
+            }
+            UsedCredential::Login(used) => {
+                self.change_logins(LoginChange::Issue(used))? == ObjectOutcome::Changed
+            }
+        };
+        if !exists {
+            return Ok(ObjectOutcome::Unchanged);
+        }
+
+        self.writes.push(LAST_USED.put(&credential, &at));
+        Ok(ObjectOutcome::Changed)
     }
 
     /// Merges the validity and the revocation of `new` into its record, or adds a record. If there are

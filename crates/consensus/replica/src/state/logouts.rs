@@ -2,7 +2,7 @@
 //!
 //! A *browser login* begins when a browser presents an access key's secret or a login link. Nothing is stored
 //! then: the browser keeps a signed token with the login's id, a copy for each board that it visits. A *logout*
-//! is stored, so that all boards refuse those copies.
+//! is stored, so that all boards refuse those copies. `access` applies the command that adds one.
 //!
 //! Invariants:
 //! - a logout is dropped for its age only by a synchronized clock, when the tokens of its login have expired;
@@ -13,7 +13,7 @@
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{ApplyBatch, ObjectOutcome, Table, access_key, layout};
+use super::{ApplyBatch, Table, layout};
 use crate::{Error, WallTime};
 
 /// How many logouts are stored for one access key.
@@ -22,7 +22,7 @@ pub const LOGOUTS_MAX: usize = 128;
 /// made by a board whose clock is ahead.
 pub const LOGOUT_KEPT_S: u64 = 91 * 86_400;
 
-const LOGOUTS: Table<str, Logouts> = Table::new(layout::LOGOUTS, "list of logouts");
+pub(super) const LOGOUTS: Table<str, Logouts> = Table::new(layout::LOGOUTS, "list of logouts");
 
 /// The id of a browser login. Older logins sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl Logouts {
     }
 
     /// Adds other logouts, and drops those that have expired or exceed [`LOGOUTS_MAX`].
-    fn merge(&mut self, other: Logouts, now: WallTime) {
+    pub(super) fn merge(&mut self, other: Logouts, now: WallTime) {
         self.ended_before_ms = self.ended_before_ms.max(other.ended_before_ms);
         self.recent.extend(other.recent);
         // The sort is stable, so a login keeps its first logout.
@@ -93,24 +93,6 @@ impl Logouts {
 }
 
 impl ApplyBatch<'_> {
-    /// Adds to the logouts of the access key `id`. The outcome is `Unchanged` if there is no such key.
-    pub(super) fn log_out(
-        &mut self,
-        id: &str,
-        added: Logouts,
-        now: WallTime,
-    ) -> Result<ObjectOutcome, Error> {
-        let before = logouts(self.store, id)?;
-        let mut after = before.clone();
-        after.merge(added, now);
-        if after == before || access_key(self.store, id)?.is_none() {
-            return Ok(ObjectOutcome::Unchanged);
-        }
-
-        self.writes.push(LOGOUTS.put(id, &after));
-        Ok(ObjectOutcome::Changed)
-    }
-
     /// Deletes the logouts of an access key that loses its secret.
     pub(super) fn forget_logouts(&mut self, id: &str) -> Result<(), Error> {
         // Delete only a record that exists: nodes below level 12 have none, and must compute the same writes.

@@ -91,7 +91,7 @@ pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 use formats::{decode, encode};
 pub use incidents::{INCIDENTS_MAX, Incident, IncidentChange, incidents};
-pub use last_used::{Credential, UsedCredential, last_use};
+pub use last_used::{Credential, last_use};
 pub use layout::MOVED_ORDINAL;
 use layout::{KEYS, PART_REFERENCES};
 pub use locks::{
@@ -99,7 +99,7 @@ pub use locks::{
     fence_offset, lock, locks,
 };
 pub use logins::{
-    LOGIN_NAME_MAX_BYTES, LOGIN_RECORDS_MAX, LOGINS_MAX, Login, LoginChange, is_listed, login, logins,
+    LOGIN_RECORDS_MAX, LOGINS_MAX, Login, LoginChange, UsedCredential, is_listed, login, logins,
 };
 pub use logouts::{BrowserLogin, LOGOUT_KEPT_S, LOGOUTS_MAX, Logout, Logouts, logouts};
 pub use members::{is_removed, membership};
@@ -140,8 +140,8 @@ pub use trash::{
 };
 use trust::TrustRecords;
 pub use trust::{
-    AUTHORITIES_MAX, AUTHORITY_MAX_BYTES, AuthorityRecord, TOKENS_MAX, TokenGrant, TokenId, TokenRecord,
-    Trust, TrustChange, TrustOutcome, token, tokens, trust,
+    AUTHORITIES_MAX, AUTHORITY_MAX_BYTES, AuthorityRecord, LOGIN_NAME_MAX_BYTES, TOKENS_MAX, TokenGrant,
+    TokenId, TokenRecord, Trust, TrustChange, TrustOutcome, token, tokens, trust,
 };
 pub use uploads::{PARTS_MAX, Part, PartSet, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
 use values::NewValue;

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, LOGIN_NAME_MAX_BYTES, decode, encode, end_of_prefix,
+    ApplyBatch, decode, encode, end_of_prefix,
     layout::{TOKENS, TRUST},
 };
 use crate::{Error, KEY_MAX_BYTES, Malformed};
@@ -38,6 +38,8 @@ pub const AUTHORITIES_MAX: usize = 2;
 pub const AUTHORITY_MAX_BYTES: usize = 8 << 10;
 /// How many tokens the table can hold. When it is full, tokens that no longer grant anything are deleted.
 pub const TOKENS_MAX: usize = 64;
+/// The longest name of a login, and so of the logins that a token names.
+pub const LOGIN_NAME_MAX_BYTES: usize = 128;
 
 /// Identifies a token; drawn at random by its creator.
 pub type TokenId = [u8; 8];
