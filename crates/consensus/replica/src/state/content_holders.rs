@@ -13,22 +13,20 @@ use raft::Index;
 use storage::{Scan, StateStore};
 
 use super::{
-    ApplyBatch, PARTS_MAX, RecordHeader, TrashEntry, end_of_prefix,
-    layout::{REFERENCES, SHARERS, TRASH_REFERENCES},
+    ApplyBatch, PARTS_MAX, RecordHeader, TrashEntry, Upload, end_of_prefix,
+    layout::{PART_REFERENCES, REFERENCES, SHARERS, TRASH_REFERENCES},
     parts,
-    references::KINDS,
+    references::{KINDS, Shard, references},
     separate_values::ValueLocation,
     sharing::Sharers,
     trash, upload, uploads,
 };
 use crate::{Error, Malformed};
 
+/// How many references to one blob are searched for open uploads.
+const PARTS_SCANNED_MAX: usize = 1_000;
 const PAGE_ITEMS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
-
-/// A group of contents whose hashes begin with the same bits. With a million files, a shard has about 60.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Shard(pub u16);
 
 /// Bytes that are stored once, however many holders they have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,24 +54,6 @@ pub enum Holder {
     },
     /// An open multipart upload.
     Upload,
-}
-
-impl Shard {
-    pub const COUNT: u16 = 1 << Shard::BITS;
-    const BITS: u32 = 14;
-
-    pub(super) fn of(hash: &[u8]) -> Shard {
-        Shard(u16::from_be_bytes([hash[0], hash[1]]) >> (u16::BITS - Shard::BITS))
-    }
-
-    /// Returns the first database key of this shard among the records with the prefix `kind`. For the shard
-    /// after the last one, that is the end of those records.
-    fn start(self, kind: u8) -> Vec<u8> {
-        if self.0 >= Shard::COUNT {
-            return vec![kind + 1];
-        }
-        [&[kind][..], &(self.0 << (u16::BITS - Shard::BITS)).to_be_bytes()].concat()
-    }
 }
 
 impl Content {
@@ -161,6 +141,46 @@ pub fn visit_holders(
     })
 }
 
+/// Returns the keys that need this blob: first those whose value it is, in byte order, then those of whose
+/// value it is a part, then those in a trash.
+pub fn keys_of_blob(
+    store: &dyn StateStore,
+    hash: &[u8; 32],
+    max_items: usize,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let mut keys = references(store, REFERENCES, hash, max_items)?;
+
+    for part in references(store, PART_REFERENCES, hash, max_items - keys.len())? {
+        let list = list_of(&part)?;
+        // The key of an open upload may have another value, which has nothing to do with this blob.
+        let owner = if upload(store, list)?.is_some() { None } else { uploads::owner(store, list)? };
+        keys.extend(owner.filter(|owner| !keys.contains(owner)));
+    }
+
+    for entry in references(store, TRASH_REFERENCES, hash, max_items - keys.len())? {
+        let key = entry.get(size_of::<u64>()..).ok_or(Malformed("blob reference"))?.to_vec();
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
+    }
+    Ok(keys)
+}
+
+/// Open uploads that have this blob as a part, the oldest first.
+pub fn uploads_of_blob(
+    store: &dyn StateStore,
+    hash: &[u8; 32],
+    max_items: usize,
+) -> Result<Vec<Upload>, Error> {
+    let mut lists: Vec<u64> = Vec::new();
+    for part in references(store, PART_REFERENCES, hash, PARTS_SCANNED_MAX)? {
+        lists.push(list_of(&part)?);
+    }
+    lists.dedup();
+    let uploads = lists.into_iter().filter_map(|list| upload(store, list).transpose());
+    uploads.take(max_items).collect()
+}
+
 impl ApplyBatch<'_> {
     /// Marks a value's shards as changed. Needed when its holder changes but its references do not.
     pub(super) fn touch(&mut self, header: RecordHeader) -> Result<(), Error> {
@@ -222,6 +242,11 @@ fn decode_reference(
         None
     };
     Ok((content, holder))
+}
+
+/// Returns the id of the part list in a part's reference, as `references` returns it.
+fn list_of(part: &[u8]) -> Result<u64, Malformed> {
+    Ok(u64::from_be_bytes(*part.first_chunk().ok_or(Malformed("blob reference"))?))
 }
 
 /// Finds a record that `key` got at `since` or later, whether it is live or in the trash.

@@ -82,7 +82,8 @@ pub use buckets::{
 pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
 pub use changes::{Change, ChangeKind, Changes, DeleteReason};
 pub use content_holders::{
-    Content, Holder, Shard, contents_of_entry, contents_of_key, holders, visit_holders,
+    Content, Holder, contents_of_entry, contents_of_key, holders, keys_of_blob, uploads_of_blob,
+    visit_holders,
 };
 pub use cors::{CORS_MAX_BYTES, CorsRule, cors, cors_fits};
 use counters::Counters;
@@ -123,7 +124,7 @@ pub use record::{
     Head, HeadValue, Meta, Record, get, get_cached, head, heads, heads_reverse, list, records,
     salvaged_records,
 };
-pub use references::{BlobRef, blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
+pub use references::{BlobRef, Shard, blobs, blobs_in, refers_to};
 pub use repair::{Owner, ValueRecord, copy_destination, copy_for_peer, owners, repair};
 use sessions::Sessions;
 pub use settings::{Setting, SettingValues, Settings, SettingsChange, settings};

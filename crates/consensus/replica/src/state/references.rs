@@ -1,16 +1,16 @@
 //! References to blobs. Garbage collection keeps every blob that has one.
 //!
 //! Keys, parts of values and trash entries each have their own *kind* of reference. Its database key is the
-//! kind, the blob's hash and the referrer, and its value is the blob's size.
+//! kind, the blob's hash and the referrer, and its value is the blob's size. So the references to the
+//! blobs of one [`Shard`] are adjacent. `content_holders` finds the records that the references belong to.
 
 use std::collections::VecDeque;
 
 use storage::{Scan, StateStore};
 
 use super::{
-    Upload, end_of_prefix,
+    end_of_prefix,
     layout::{PART_REFERENCES, REFERENCES, TRASH_REFERENCES},
-    upload, uploads,
 };
 use crate::{Error, Malformed};
 
@@ -21,12 +21,33 @@ pub struct BlobRef {
     pub size: u64,
 }
 
-/// How many references to one blob are searched for open uploads.
-const PARTS_SCANNED_MAX: usize = 1_000;
+/// A group of [`Content`](super::Content)s whose hashes begin with the same bits. With a million files, a shard
+/// has about 60.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Shard(pub u16);
+
 /// How many references are read at a time.
 const PAGE_ITEMS: usize = 256;
 
 pub(super) const KINDS: [u8; 3] = [REFERENCES, PART_REFERENCES, TRASH_REFERENCES];
+
+impl Shard {
+    pub const COUNT: u16 = 1 << Shard::BITS;
+    const BITS: u32 = 14;
+
+    pub(super) fn of(hash: &[u8]) -> Shard {
+        Shard(u16::from_be_bytes([hash[0], hash[1]]) >> (u16::BITS - Shard::BITS))
+    }
+
+    /// Returns the first database key of this shard among the records with the prefix `kind`. For the shard
+    /// after the last one, that is the end of those records.
+    pub(super) fn start(self, kind: u8) -> Vec<u8> {
+        if self.0 >= Shard::COUNT {
+            return vec![kind + 1];
+        }
+        [&[kind][..], &(self.0 << (u16::BITS - Shard::BITS)).to_be_bytes()].concat()
+    }
+}
 
 /// Whether any key, upload or entry of a trash refers to this blob.
 pub fn refers_to(store: &dyn StateStore, hash: &[u8; 32]) -> Result<bool, Error> {
@@ -38,53 +59,8 @@ pub fn refers_to(store: &dyn StateStore, hash: &[u8; 32]) -> Result<bool, Error>
     Ok(false)
 }
 
-/// Returns the keys that need this blob: first those whose value it is, in byte order, then those of whose
-/// value it is a part, then those in a trash.
-pub fn keys_of_blob(
-    store: &dyn StateStore,
-    hash: &[u8; 32],
-    max_items: usize,
-) -> Result<Vec<Vec<u8>>, Error> {
-    let mut keys = references(store, REFERENCES, hash, max_items)?;
-
-    for part in references(store, PART_REFERENCES, hash, max_items - keys.len())? {
-        let list = list_of(&part)?;
-        // The key of an open upload may have another value, which has nothing to do with this blob.
-        let owner = if upload(store, list)?.is_some() { None } else { uploads::owner(store, list)? };
-        keys.extend(owner.filter(|owner| !keys.contains(owner)));
-    }
-
-    for entry in references(store, TRASH_REFERENCES, hash, max_items - keys.len())? {
-        let key = entry.get(size_of::<u64>()..).ok_or(Malformed("blob reference"))?.to_vec();
-        if !keys.contains(&key) {
-            keys.push(key);
-        }
-    }
-    Ok(keys)
-}
-
-/// Open uploads that have this blob as a part, the oldest first.
-pub fn uploads_of_blob(
-    store: &dyn StateStore,
-    hash: &[u8; 32],
-    max_items: usize,
-) -> Result<Vec<Upload>, Error> {
-    let mut lists: Vec<u64> = Vec::new();
-    for part in references(store, PART_REFERENCES, hash, PARTS_SCANNED_MAX)? {
-        lists.push(list_of(&part)?);
-    }
-    lists.dedup();
-    let uploads = lists.into_iter().filter_map(|list| upload(store, list).transpose());
-    uploads.take(max_items).collect()
-}
-
-/// Returns the id of the part list in a part's reference, as `references` returns it.
-fn list_of(part: &[u8]) -> Result<u64, Malformed> {
-    Ok(u64::from_be_bytes(*part.first_chunk().ok_or(Malformed("blob reference"))?))
-}
-
 /// Returns the references of one kind to a blob, each as the rest of its database key after the hash.
-fn references(
+pub(super) fn references(
     store: &dyn StateStore,
     kind: u8,
     hash: &[u8; 32],

@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
 use super::{
-    ApplyBatch, Record, RecordHeader, TrashEntry, bucket_of, content_holders::Shard, decode, encode,
-    has_bucket, is_same_bucket, layout::SHARERS, level, record::record_key, separate_values::ValueLocation,
+    ApplyBatch, Record, RecordHeader, TrashEntry, bucket_of, decode, encode, has_bucket, is_same_bucket,
+    layout::SHARERS, level, record::record_key, references::Shard, separate_values::ValueLocation,
     trash::trash,
 };
 use crate::{Error, Malformed, Value, levels};
