@@ -14,10 +14,11 @@ use super::{
     counters::{Counters, chain, digest},
     features,
     layout::COUNTERS,
-    members, pictures,
+    members,
+    moves::MoveTarget,
+    pictures,
     sessions::{SessionAction, Sessions},
-    sharing,
-    trash::{self, MoveTarget},
+    sharing, trash,
 };
 use crate::{Batching, Command, Error, Operation, Origin};
 

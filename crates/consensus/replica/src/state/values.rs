@@ -1,5 +1,5 @@
-//! Writes and deletes the values of keys. Every command does that through `replace` and `remove`, which keep
-//! the blob references and all indexes in step with the records.
+//! Writes, copies, moves and deletes the values of keys. Every command does that through `replace` and `remove`,
+//! which keep the blob references and all indexes in step with the records.
 
 use bytes::Bytes;
 use raft::{
@@ -9,14 +9,13 @@ use raft::{
 use storage::Write;
 
 use super::{
-    ApplyBatch, BlobRef, Change, ChangeKind, DeleteReason, ObjectOutcome, Outcome, Record, buckets,
+    ApplyBatch, BlobRef, Change, ChangeKind, DeleteReason, ObjectOutcome, Outcome, Record, buckets, encode,
     expiry_time, get,
-    layout::{KEYS, REFERENCES},
-    moves,
+    layout::{KEYS, MOVED_ORDINAL, REFERENCES},
+    moves::{InheritedAge, MoveTarget, is_same_bucket, move_key},
     pictures::IndexCandidate,
     record::{RecordHeader, record_key},
     separate_values::ValueLocation,
-    trash::MoveTarget,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, Value, levels};
 
@@ -33,7 +32,7 @@ pub(super) struct NewValue<B> {
     /// write.
     pub is_restored: bool,
     /// The age that the value keeps, if it is moved from another key or restored from the trash.
-    pub inherited: Option<moves::InheritedAge>,
+    pub inherited: Option<InheritedAge>,
     /// The location of the value, if it is stored already and this record is one of its sharers (`sharing`).
     pub shared: Option<ValueLocation>,
 }
@@ -180,6 +179,56 @@ impl<'a> ApplyBatch<'a> {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
         }
         Ok(Outcome::Done(Some(meta)))
+    }
+
+    /// Moves the value of `from` to `key` in the same bucket, if `from` still has `revision` and `condition`
+    /// holds for `key`.
+    pub(super) fn move_value(
+        &mut self,
+        index: Index,
+        (from, revision): (Key<&'a [u8]>, Index),
+        key: &[u8],
+        condition: Condition,
+        metadata: Metadata,
+    ) -> Result<Outcome, Error> {
+        let header = self.header(from.as_bytes())?;
+        let Some(header) = header.filter(|header| header.meta.modified == revision && from.as_bytes() != key)
+        else {
+            return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
+        };
+        if !is_same_bucket(from.as_bytes(), key) || !buckets::has_bucket(self.store, key)? {
+            return Ok(Outcome::Object(ObjectOutcome::NoBucket));
+        }
+        let old = self.header(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
+        }
+
+        // The value may be damaged, so it is read before anything changes.
+        let source = get(self.store, &from.owned())?.ok_or(Malformed("record"))?;
+        let from = from.borrowed();
+        let header = self.separate_moved(from, &source, header)?;
+        let shared = self.share_value(from, header, key, index)?;
+        let written = source.metadata.map(|metadata| metadata.written);
+        let inherited = self.age_to_inherit(from, header, written)?;
+        let value = self.with_own_parts(source.value, index, key)?;
+
+        self.remove_to(index, from, header, DeleteReason::Asked, Some(MoveTarget::InBucket(key)))?;
+        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
+        let new = self.inherit_age(key, inherited, new)?;
+        Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
+    }
+
+    /// Gives a new value the age of a removed one, and adds it to the list of moves. That list is keyed by
+    /// revision, so the log entry must write no other value.
+    pub(super) fn inherit_age<B>(
+        &mut self,
+        key: &[u8],
+        inherited: InheritedAge,
+        new: NewValue<B>,
+    ) -> Result<NewValue<B>, Error> {
+        self.writes.push(Write::Put(move_key(key, new.index)?, encode(&inherited.arrival)));
+        Ok(NewValue { ordinal: MOVED_ORDINAL, inherited: Some(inherited), ..new })
     }
 
     /// Gives a key a new value unconditionally, and returns its new header. `old` is the current header, if

@@ -18,6 +18,7 @@ use crate::{
         ApplyBatch, DeleteReason, Head, NewValue, ObjectOutcome, Outcome, WhenFull, bucket, bucket_of,
         has_bucket,
         layout::TRASH_REFERENCES,
+        moves::MoveTarget,
         record::{RecordHeader, record_key},
         rules_of,
     },
@@ -33,15 +34,6 @@ pub(in crate::state) struct TrashCache {
     last_id: u64,
     /// Makes values skip the trash. Only a bug that is planted for tests sets this.
     pub is_bypassed: bool,
-}
-
-/// The key to which a deleted value has moved.
-#[derive(Clone, Copy)]
-pub(in crate::state) enum MoveTarget<'a> {
-    /// The key gets the value, with its age, in the same log entry.
-    InBucket(&'a [u8]),
-    /// An earlier log entry has copied the value to the key, which is usually in another bucket.
-    Copied(&'a [u8]),
 }
 
 impl ApplyBatch<'_> {

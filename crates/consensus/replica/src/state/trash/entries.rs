@@ -3,10 +3,9 @@
 //! An id is unique in the cluster, and grows with the time of the deletion.
 
 use raft::Index;
-use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::formats::{EntryV1, EntryV2, EntryV3};
+use super::formats::{Departure, EntryV1, EntryV2, EntryV3};
 use crate::{
     Actor, Error, Malformed, WallTime,
     state::{
@@ -54,14 +53,6 @@ pub struct TrashEntry {
     pub(super) inherited: InheritedAge,
     /// The encoded record of the value, as it was stored under its key.
     pub(in crate::state) record: Vec<u8>,
-}
-
-/// The key that got the bytes of an entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Departure {
-    pub key: Vec<u8>,
-    /// True for a restore, false for the move that created the entry.
-    pub is_restore: bool,
 }
 
 /// The place of an entry on a list: its arrival if the list is by age or else 0, and its id.

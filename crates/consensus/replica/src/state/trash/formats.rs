@@ -3,7 +3,7 @@
 use raft::Index;
 use serde::{Deserialize, Serialize};
 
-use super::{Departure, PurgedFiles, Trash};
+use super::{PurgedFiles, Trash};
 use crate::{
     Actor, WallTime, levels,
     state::{
@@ -60,6 +60,14 @@ impl Successor for Trash {
             purged: self.purged,
         })
     }
+}
+
+/// The key that got the bytes of an entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Departure {
+    pub key: Vec<u8>,
+    /// True for a restore, false for the move that created the entry.
+    pub is_restore: bool,
 }
 
 /// An entry as it is stored at feature level 8. [`TrashEntry`](super::TrashEntry) explains the fields.

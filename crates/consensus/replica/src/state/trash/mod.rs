@@ -23,13 +23,14 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-pub(super) use apply::{MoveTarget, TrashCache};
+pub(super) use apply::TrashCache;
 pub use entries::{
-    Departure, TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, moved_copy,
-    newest_entry_with_blob, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash_entries, trash_entry,
-    trashed_record, whereabouts,
+    TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, moved_copy, newest_entry_with_blob,
+    newest_trash_ids, next_trash_entry, oldest_trash_ids, trash_entries, trash_entry, trashed_record,
+    whereabouts,
 };
 pub(super) use entries::{entry_after, entry_of, first_id_at};
+pub use formats::Departure;
 pub use purge::is_short_lived;
 
 use super::{BUCKETS_MAX, BucketRules, WhenFull, layout, table::VersionedTable};
