@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, BucketRules, BucketUsage, DeleteReason, Head, KEYS, Meta, ObjectOutcome, RecordHeader,
-    buckets::{self, StoredRules},
+    ApplyBatch, BucketRules, DeleteReason, Head, KEYS, Meta, ObjectOutcome, RecordHeader,
+    bucket_record::{self, StoredRules},
     decode, encode, end_of_prefix, features,
     layout::AGES,
     moves::InheritedAge,
@@ -45,6 +45,16 @@ pub struct AgeEntry {
     pub size: u64,
     /// Expiry time of the write. A value from before the rules may have a time before 0.
     pub at: i64,
+}
+
+/// The number and the total size of the values in a bucket's age index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketUsage {
+    pub values: u64,
+    pub bytes: u64,
+    /// How many values the bucket's rules have deleted so far.
+    pub retired_values: u64,
+    pub retired_bytes: u64,
 }
 
 /// The rules and the usage of one bucket, including the changes of the current batch.
@@ -188,7 +198,7 @@ impl ApplyBatch<'_> {
             return Ok(Some(age_index.stored_rules.expiry_time_of(written)));
         }
 
-        let bucket = buckets::bucket_of(key).expect("it has a list");
+        let bucket = bucket_record::bucket_of(key).expect("it has a list");
         let (revision, ordinal) = self.arrival(key, header.meta, header.ordinal)?;
         let entry = self.record_beside(key, &age_entry_key(bucket, revision, ordinal))?;
         Ok(Some(decode::<AgeEntry>(&entry.ok_or(Malformed("age of a value"))?, "age of a value")?.at))
@@ -208,7 +218,7 @@ impl ApplyBatch<'_> {
 
         age_index.usage.shrink(meta.size)?;
         let usage = encode(&age_index.usage);
-        let bucket = buckets::bucket_of(key).expect("it has a list");
+        let bucket = bucket_record::bucket_of(key).expect("it has a list");
         let (revision, ordinal) = self.arrival(key, meta, ordinal)?;
         self.writes.push(Write::Delete(age_entry_key(bucket, revision, ordinal)));
         self.writes.push(Write::Put(usage_key(bucket), usage));
@@ -218,7 +228,7 @@ impl ApplyBatch<'_> {
     /// Indexes the next page of the values from before the rules. The outcome is `Unchanged` if the index was
     /// complete already.
     pub(super) fn index_older_values(&mut self, name: &str) -> Result<ObjectOutcome, Error> {
-        let Some(mut stored_rules) = buckets::read_rules(self.store, name.as_bytes())? else {
+        let Some(mut stored_rules) = bucket_record::read_rules(self.store, name.as_bytes())? else {
             return Ok(ObjectOutcome::NoBucket);
         };
         let Some(last) = stored_rules.indexed_through.take() else { return Ok(ObjectOutcome::Unchanged) };
@@ -240,7 +250,7 @@ impl ApplyBatch<'_> {
 
         // An empty page gives `None`, which marks the index as complete.
         stored_rules.indexed_through = page.last().map(|(key, _)| key[1..].to_vec());
-        self.writes.push(buckets::put_rules(name.as_bytes(), &stored_rules));
+        self.writes.push(bucket_record::put_rules(name.as_bytes(), &stored_rules));
         Ok(ObjectOutcome::Changed)
     }
 
@@ -301,7 +311,7 @@ impl ApplyBatch<'_> {
         let Some(age_index) = self.age_index_of(&entry.key)? else { return Ok(()) };
         age_index.usage.grow(entry.size)?;
         let usage = encode(&age_index.usage);
-        let bucket = buckets::bucket_of(&entry.key).expect("it has a list");
+        let bucket = bucket_record::bucket_of(&entry.key).expect("it has a list");
         self.writes.push(Write::Put(age_entry_key(bucket, entry.revision, ordinal), encode(&entry)));
         self.writes.push(Write::Put(usage_key(bucket), usage));
         Ok(())
@@ -310,9 +320,9 @@ impl ApplyBatch<'_> {
     /// Returns the rules and the usage of the key's bucket, cached for this batch; `None` if the key is in no
     /// bucket with rules.
     pub(super) fn age_index_of(&mut self, key: &[u8]) -> Result<Option<&mut AgeIndex>, Error> {
-        let Some(name) = buckets::bucket_of(key) else { return Ok(None) };
+        let Some(name) = bucket_record::bucket_of(key) else { return Ok(None) };
         if !self.age_indexes.contains_key(name) {
-            let age_index = match buckets::read_rules(self.store, name)? {
+            let age_index = match bucket_record::read_rules(self.store, name)? {
                 Some(stored_rules) => Some(AgeIndex { stored_rules, usage: usage(self.store, name)? }),
                 None => None,
             };
@@ -337,20 +347,6 @@ impl BucketUsage {
         self.values = values;
         self.bytes = bytes;
         Ok(())
-    }
-}
-
-impl StoredRules {
-    /// Estimates the expiry time at which a value from before the rules was written, from its wall time.
-    /// Without reliable clocks, the value counts as written when the bucket got its rules.
-    pub(super) fn expiry_time_of(&self, written: Option<WallTime>) -> i64 {
-        let written = written.filter(|written| written.is_certain).unwrap_or(self.dates_since);
-        let age_ms = if self.clock.is_certain && written.is_certain {
-            self.clock.ms.saturating_sub(written.ms)
-        } else {
-            0
-        };
-        self.expiry_time.saturating_sub_unsigned(age_ms / 1_000)
     }
 }
 

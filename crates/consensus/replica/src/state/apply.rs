@@ -9,7 +9,7 @@ use storage::{StateStore, Write};
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use super::{
-    ApplyBatch, BlobRef, Changes, NewValue, ObjectOutcome, Outcome, Shard, buckets,
+    ApplyBatch, BlobRef, Changes, NewValue, ObjectOutcome, Outcome, Shard, bucket_record,
     buffers::BufferPool,
     counters::{Counters, chain, digest},
     features,
@@ -364,7 +364,7 @@ impl<'a> ApplyBatch<'a> {
                 self.put(key.borrowed(), condition, new)
             }
             Operation::Store { key, in_bucket: true, .. }
-                if !buckets::has_bucket(self.store, key.borrowed())? =>
+                if !bucket_record::has_bucket(self.store, key.borrowed())? =>
             {
                 Ok(Outcome::Object(ObjectOutcome::NoBucket))
             }

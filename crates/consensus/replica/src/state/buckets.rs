@@ -1,5 +1,6 @@
-//! Buckets: names under which HTTP, S3 and FTP clients see keys. The bucket `cams` has the keys that begin
-//! with `cams/`. A bucket's *rules* limit the age and the total size of its values, using the `age_index`.
+//! Buckets: names under which HTTP, S3 and FTP clients see keys. A bucket consists of its own record with its
+//! rules (`bucket_record`), its `age_index`, its `cors` rules and its `trash`. This module reads them as one
+//! [`Bucket`], and applies the commands that change them.
 //!
 //! Invariants:
 //! - a bucket is removed only while it has no keys;
@@ -10,20 +11,16 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, CorsRule, KEYS, ObjectOutcome, PurgeCause, Trash, age_index, encode, end_of_prefix, features,
-    layout::BUCKETS, trash,
+    ApplyBatch, BucketUsage, CorsRule, KEYS, ObjectOutcome, PurgeCause, TRASHES_MAX, Trash, age_index,
+    bucket_record::{
+        BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, BucketRules, StoredRules, bucket_key, bucket_of, decode,
+        put_rules, read_rules,
+    },
+    encode, end_of_prefix, features,
+    layout::BUCKETS,
+    trash, trashes,
 };
 use crate::{Error, Malformed, WallTime};
-
-/// How many buckets a cluster can have.
-pub const BUCKETS_MAX: usize = 1_000;
-/// The maximum length of a bucket's name, as in S3.
-pub const BUCKET_NAME_MAX_BYTES: usize = 63;
-
-/// The format of a bucket without rules, whose record is only its creation time.
-const FORMAT: u8 = 1;
-/// The format of a bucket with rules, whose record is `StoredRules` (level 2).
-const RULES_FORMAT: u8 = 2;
 
 /// A command that changes a bucket, its rules or its trash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,68 +81,6 @@ pub struct Bucket {
     pub trash: Option<Trash>,
 }
 
-/// How long a bucket keeps its values, and how large it may grow. `None` means no limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketRules {
-    /// Values that were written longer ago are deleted.
-    pub keep_s: Option<u64>,
-    pub max_bytes: Option<u64>,
-    pub when_full: WhenFull,
-}
-
-/// What happens when a bucket has reached its size, or the disks of the cluster are full.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WhenFull {
-    /// New values are refused.
-    #[default]
-    Refuse,
-    DeleteOldest,
-}
-
-/// The number and the total size of the values in a bucket's age index.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketUsage {
-    pub values: u64,
-    pub bytes: u64,
-    /// How many values the bucket's rules have deleted so far.
-    pub retired_values: u64,
-    pub retired_bytes: u64,
-}
-
-/// The rules of a bucket as stored, and what is needed to date values from before them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct StoredRules {
-    pub made: WallTime,
-    pub rules: BucketRules,
-    /// The entry that gave the bucket its first rules. Later values are listed by age when they are written.
-    pub since: Index,
-    /// The key up to which older values are in the age index: empty at first, and `None` once all are.
-    pub indexed_through: Option<Vec<u8>>,
-    /// The wall time at which the bucket got its first rules.
-    pub clock: WallTime,
-    /// The expiry time at the same moment. The pair converts wall times into expiry times.
-    pub expiry_time: i64,
-    /// The write time that is assumed for values without a reliable one.
-    pub dates_since: WallTime,
-}
-
-impl BucketRules {
-    /// The size above which the bucket refuses values.
-    pub fn refuses_above(&self) -> Option<u64> {
-        if self.when_full == WhenFull::Refuse { self.max_bytes } else { None }
-    }
-
-    /// The size above which the bucket deletes its oldest values.
-    pub fn deletes_above(&self) -> Option<u64> {
-        if self.when_full == WhenFull::DeleteOldest { self.max_bytes } else { None }
-    }
-
-    /// Whether these rules can delete any value.
-    pub fn deletes(&self) -> bool {
-        self.keep_s.is_some() || self.when_full == WhenFull::DeleteOldest
-    }
-}
-
 /// All buckets, in order of their names.
 pub fn buckets(store: &dyn StateStore) -> Result<Vec<Bucket>, Error> {
     let all = Scan {
@@ -160,35 +95,6 @@ pub fn buckets(store: &dyn StateStore) -> Result<Vec<Bucket>, Error> {
 pub fn bucket(store: &dyn StateStore, name: &str) -> Result<Option<Bucket>, Error> {
     let record = store.get(&bucket_key(name.as_bytes()))?;
     record.map(|record| read_bucket(store, name.as_bytes(), &record)).transpose()
-}
-
-/// Returns the part of the key before its first slash, without checking that such a bucket exists. `None` if
-/// there is no slash, or if that part is too long for a name or not UTF-8, which saves many keys a lookup.
-pub fn bucket_of(key: &[u8]) -> Option<&[u8]> {
-    let start = &key[..key.len().min(BUCKET_NAME_MAX_BYTES + 1)];
-    let name = &key[..memchr::memchr(b'/', start)?];
-    std::str::from_utf8(name).is_ok().then_some(name)
-}
-
-/// The rules that hold for a key; the default ones if it is in no bucket.
-pub fn rules_of(store: &dyn StateStore, key: &[u8]) -> Result<BucketRules, Error> {
-    let Some(name) = bucket_of(key) else { return Ok(BucketRules::default()) };
-    Ok(read_rules(store, name)?.map(|stored_rules| stored_rules.rules).unwrap_or_default())
-}
-
-/// Whether the key is in an existing bucket.
-pub fn has_bucket(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
-    let Some(name) = bucket_of(key) else { return Ok(false) };
-    Ok(store.peek(&bucket_key(name), |_| ())?.is_some())
-}
-
-/// The rules of a bucket, if it has any.
-pub(super) fn read_rules(store: &dyn StateStore, name: &[u8]) -> Result<Option<StoredRules>, Error> {
-    Ok(store.peek(&bucket_key(name), |record| decode(record).map(Result::ok))?.transpose()?.flatten())
-}
-
-pub(super) fn put_rules(name: &[u8], stored_rules: &StoredRules) -> Write {
-    Write::Put(bucket_key(name), super::formats::encode_as(RULES_FORMAT, stored_rules))
 }
 
 impl ApplyBatch<'_> {
@@ -208,7 +114,7 @@ impl ApplyBatch<'_> {
                 None => Ok(ObjectOutcome::NoBucket),
             },
             BucketChange::SetTrash { name, keep_s, may_shorten } => self.set_trash(name, keep_s, may_shorten),
-            BucketChange::Purge { name, ids, cause } => self.purge(&name, &ids, cause),
+            BucketChange::Purge { name, ids, cause } => self.purge_trash(&name, &ids, cause),
         }
     }
 
@@ -282,6 +188,64 @@ impl ApplyBatch<'_> {
         Ok(ObjectOutcome::Changed)
     }
 
+    /// Sets how long a bucket's trash keeps its entries, and creates the trash if needed; 0 turns it off.
+    /// Without `may_shorten`, a longer time stays.
+    fn set_trash(&mut self, name: String, keep_s: u64, may_shorten: bool) -> Result<ObjectOutcome, Error> {
+        let mut trash = match self.trash_of(&name)? {
+            Some(trash) => trash,
+            None if bucket(self.store, &name)?.is_none() => return Ok(ObjectOutcome::NoBucket),
+            None if keep_s == 0 => return Ok(ObjectOutcome::Unchanged),
+            None if !self.free_trash_slot()? => return Ok(ObjectOutcome::TooMany),
+            None => Trash { name, ..Trash::default() },
+        };
+
+        let before_s = trash.keep_s;
+        if may_shorten {
+            trash.keep_s = keep_s;
+            trash.purged = None;
+        } else {
+            trash.keep_s = keep_s.max(before_s);
+        }
+
+        let outcome =
+            if trash.keep_s == before_s { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
+        self.save_trash(trash)?;
+        Ok(outcome)
+    }
+
+    /// Applies `change` to a bucket's trash and saves it. Does nothing if the bucket has no trash.
+    fn change_trash(&mut self, name: &str, change: impl FnOnce(&mut Trash)) -> Result<(), Error> {
+        if let Some(mut trash) = self.trash_of(name)? {
+            change(&mut trash);
+            self.save_trash(trash)?;
+        }
+        Ok(())
+    }
+
+    /// Makes room for another trash, if necessary by dropping an empty one of a deleted bucket. Returns false
+    /// if there is no room.
+    fn free_trash_slot(&mut self) -> Result<bool, Error> {
+        let all = trashes(self.store)?;
+        if all.len() < TRASHES_MAX {
+            return Ok(true);
+        }
+
+        for trash in all {
+            if trash.entries == 0 && bucket(self.store, &trash.name)?.is_none() {
+                self.save_trash(Trash { keep_s: 0, ..trash })?;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Purges entries of a bucket's trash. The outcome is `Unchanged` if there is no such trash.
+    fn purge_trash(&mut self, name: &str, ids: &[u64], cause: PurgeCause) -> Result<ObjectOutcome, Error> {
+        let Some(trash) = self.trash_of(name)? else { return Ok(ObjectOutcome::Unchanged) };
+        let rules = bucket(self.store, name)?.map(|bucket| bucket.rules);
+        self.purge(name, trash, rules, ids, cause)
+    }
+
     /// Starts the age index of this key's bucket, as rules would. Returns false if there is no such bucket.
     pub(super) fn start_age_index(&mut self, index: Index, key: &[u8], now: WallTime) -> Result<bool, Error> {
         let name = bucket_of(key).and_then(|name| str::from_utf8(name).ok());
@@ -329,10 +293,6 @@ fn has_keys(store: &dyn StateStore, name: &str) -> Result<bool, Error> {
     Ok(!store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?.is_empty())
 }
 
-fn bucket_key(name: &[u8]) -> Vec<u8> {
-    [&[BUCKETS], name].concat()
-}
-
 fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, Error> {
     let text = String::from_utf8(name.to_vec()).map_err(|_| Malformed("bucket name"))?;
     let trash = trash(store, &text)?;
@@ -351,21 +311,4 @@ fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Buc
             Bucket { name: text, made, rules, usage: None, is_being_indexed: false, trash }
         }
     })
-}
-
-/// Decodes a bucket's record. The inner `Err` is no failure: it is the creation time of a bucket without
-/// rules.
-fn decode(record: &[u8]) -> Result<Result<StoredRules, WallTime>, Malformed> {
-    let decoded = match record.split_first() {
-        Some((&FORMAT, body)) => postcard::take_from_bytes(body).map(|(made, rest)| (Err(made), rest)),
-        Some((&RULES_FORMAT, body)) => {
-            postcard::take_from_bytes(body).map(|(stored_rules, rest)| (Ok(stored_rules), rest))
-        }
-        _ => return Err(Malformed("bucket of an unknown format")),
-    };
-
-    match decoded {
-        Ok((bucket, [])) => Ok(bucket),
-        _ => Err(Malformed("bucket")),
-    }
 }

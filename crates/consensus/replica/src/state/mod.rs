@@ -15,6 +15,7 @@ mod age_index;
 mod apply;
 mod arrivals;
 mod backups;
+mod bucket_record;
 mod buckets;
 mod buffers;
 mod cameras;
@@ -65,7 +66,7 @@ pub use access::{
     ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, NewSecret, REVOKED_KEYS_MAX, Rotation, access_key,
     access_keys, http_authority, last_rotation, upload_secret,
 };
-pub use age_index::{AgeEntry, age_entries};
+pub use age_index::{AgeEntry, BucketUsage, age_entries};
 pub use apply::{
     Applied, Applier, HASH_PERIOD, Position, Rules, SEPARATE_MIN_BYTES, SESSIONS_MAX, apply, apply_by,
     position,
@@ -75,10 +76,11 @@ pub use backups::{
     BACKUP_FINDINGS_MAX, BackupFindings, BackupNote, PROTECTED_BACKUPS_MAX, ProtectedBackup,
     ProtectionReport, backup_findings, last_backup, protected_backups,
 };
-pub use buckets::{
-    BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, BucketUsage, WhenFull, bucket,
-    bucket_of, buckets, has_bucket, rules_of,
+pub use bucket_record::{
+    BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, BucketRules, WhenFull, bucket_of, has_bucket, is_same_bucket,
+    rules_of,
 };
+pub use buckets::{Bucket, BucketChange, bucket, buckets};
 pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
 pub use changes::{Change, ChangeKind, Changes, DeleteReason};
 pub use content_holders::{
@@ -108,7 +110,6 @@ pub use mirrors::{
     MIRRORS_MAX, Mirror, MirrorChange, MirrorPosition, MirrorProof, MirrorSettings, MirrorStatus, Revisions,
     WrittenFiles, mirror_lock, mirrors, written_files,
 };
-pub use moves::is_same_bucket;
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{
     AlbumStep, CameraTotals, CaptureTime, EXIF_TIME, FileTime, IndexEntry, Media, Picture, PictureList,

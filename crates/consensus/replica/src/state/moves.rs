@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use storage::Write;
 
 use super::{
-    ApplyBatch, Meta, RecordHeader, buckets, decode,
+    ApplyBatch, Meta, RecordHeader, bucket_record, decode,
     layout::{MOVED_ORDINAL, MOVES},
 };
 use crate::{Error, Malformed, WallTime};
@@ -39,11 +39,6 @@ pub(super) enum MoveTarget<'a> {
     InBucket(&'a [u8]),
     /// An earlier log entry has copied the value to the key, which is usually in another bucket.
     Copied(&'a [u8]),
-}
-
-/// Returns whether two keys begin with the same bucket name.
-pub fn is_same_bucket(one: &[u8], other: &[u8]) -> bool {
-    buckets::bucket_of(one).is_some_and(|name| buckets::bucket_of(other) == Some(name))
 }
 
 impl ApplyBatch<'_> {
@@ -82,6 +77,6 @@ impl ApplyBatch<'_> {
 }
 
 pub(super) fn move_key(key: &[u8], revision: Index) -> Result<Vec<u8>, Malformed> {
-    let bucket = buckets::bucket_of(key).ok_or(Malformed("move"))?;
+    let bucket = bucket_record::bucket_of(key).ok_or(Malformed("move"))?;
     Ok([&[MOVES], bucket, b"/", &revision.to_be_bytes()].concat())
 }

@@ -9,7 +9,7 @@ use raft::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ApplyBatch, DeleteReason, HeadValue, NewValue, ObjectOutcome, Outcome, buckets::bucket_of, head,
+    ApplyBatch, DeleteReason, HeadValue, NewValue, ObjectOutcome, Outcome, bucket_record::bucket_of, head,
 };
 use crate::{Error, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value};
 

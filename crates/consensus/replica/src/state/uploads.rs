@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, BlobRef, NewValue, ObjectOutcome, Outcome, PART_REFERENCES, buckets, decode, encode,
+    ApplyBatch, BlobRef, NewValue, ObjectOutcome, Outcome, PART_REFERENCES, bucket_record, decode, encode,
     features,
     layout::{LISTS, UPLOADS},
 };
@@ -142,7 +142,7 @@ impl ApplyBatch<'_> {
         let no_upload = Ok(Outcome::Object(ObjectOutcome::NoUpload));
         match change {
             UploadChange::Begin { key, metadata } => {
-                if !buckets::has_bucket(self.store, key.as_bytes())? {
+                if !bucket_record::has_bucket(self.store, key.as_bytes())? {
                     return Ok(Outcome::Object(ObjectOutcome::NoBucket));
                 }
                 if uploads(self.store)?.len() >= UPLOADS_MAX {
@@ -187,7 +187,7 @@ impl ApplyBatch<'_> {
                     return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
                 }
                 let key = existing.key.as_bytes();
-                if !buckets::has_bucket(self.store, key)? {
+                if !bucket_record::has_bucket(self.store, key)? {
                     return Ok(Outcome::Object(ObjectOutcome::NoBucket));
                 }
                 let old = self.header(key)?;

@@ -9,10 +9,10 @@ use raft::{
 use storage::Write;
 
 use super::{
-    ApplyBatch, BlobRef, Change, ChangeKind, DeleteReason, ObjectOutcome, Outcome, Record, buckets, encode,
-    expiry_time, get,
+    ApplyBatch, BlobRef, Change, ChangeKind, DeleteReason, ObjectOutcome, Outcome, Record, bucket_record,
+    encode, expiry_time, get,
     layout::{KEYS, MOVED_ORDINAL, REFERENCES},
-    moves::{InheritedAge, MoveTarget, is_same_bucket, move_key},
+    moves::{InheritedAge, MoveTarget, move_key},
     pictures::IndexCandidate,
     record::{RecordHeader, record_key},
     separate_values::ValueLocation,
@@ -158,7 +158,7 @@ impl<'a> ApplyBatch<'a> {
     ) -> Result<Outcome, Error> {
         let source = get(self.store, &from.owned())?.filter(|source| source.modified == revision);
         let Some(source) = source else { return Ok(Outcome::Object(ObjectOutcome::SourceChanged)) };
-        if !buckets::has_bucket(self.store, key)? {
+        if !bucket_record::has_bucket(self.store, key)? {
             return Ok(Outcome::Object(ObjectOutcome::NoBucket));
         }
         let old = self.header(key)?;
@@ -196,7 +196,9 @@ impl<'a> ApplyBatch<'a> {
         else {
             return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
         };
-        if !is_same_bucket(from.as_bytes(), key) || !buckets::has_bucket(self.store, key)? {
+        if !bucket_record::is_same_bucket(from.as_bytes(), key)
+            || !bucket_record::has_bucket(self.store, key)?
+        {
             return Ok(Outcome::Object(ObjectOutcome::NoBucket));
         }
         let old = self.header(key)?;

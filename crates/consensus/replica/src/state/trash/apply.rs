@@ -1,4 +1,4 @@
-//! How values enter a trash and come back from it, and how its settings change.
+//! How values enter a trash and come back from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,13 @@ use raft::{
 use storage::Write;
 
 use super::{
-    Departure, TRASHES, TRASHES_MAX, Trash, TrashEntry, TrashList, entries::entries_of, first_id_at, trash,
-    trash_entry, trashed_record, trashes,
+    Departure, TRASHES, Trash, TrashEntry, TrashList, entries::entries_of, first_id_at, trash, trash_entry,
+    trashed_record,
 };
 use crate::{
     Condition, Error, Malformed,
     state::{
-        ApplyBatch, DeleteReason, Head, NewValue, ObjectOutcome, Outcome, WhenFull, bucket, bucket_of,
-        has_bucket,
+        ApplyBatch, DeleteReason, Head, NewValue, ObjectOutcome, Outcome, WhenFull, bucket_of, has_bucket,
         layout::TRASH_REFERENCES,
         moves::MoveTarget,
         record::{RecordHeader, record_key},
@@ -193,66 +192,6 @@ impl ApplyBatch<'_> {
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
     }
 
-    /// Sets how long a bucket's trash keeps its entries, and creates the trash if needed; 0 turns it off.
-    /// Without `may_shorten`, a longer time stays.
-    pub(in crate::state) fn set_trash(
-        &mut self,
-        name: String,
-        keep_s: u64,
-        may_shorten: bool,
-    ) -> Result<ObjectOutcome, Error> {
-        let mut trash = match self.trash_of(&name)? {
-            Some(trash) => trash,
-            None if bucket(self.store, &name)?.is_none() => return Ok(ObjectOutcome::NoBucket),
-            None if keep_s == 0 => return Ok(ObjectOutcome::Unchanged),
-            None if !self.free_trash_slot()? => return Ok(ObjectOutcome::TooMany),
-            None => Trash { name, ..Trash::default() },
-        };
-
-        let before_s = trash.keep_s;
-        if may_shorten {
-            trash.keep_s = keep_s;
-            trash.purged = None;
-        } else {
-            trash.keep_s = keep_s.max(before_s);
-        }
-
-        let outcome =
-            if trash.keep_s == before_s { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
-        self.save_trash(trash)?;
-        Ok(outcome)
-    }
-
-    /// Applies `change` to a bucket's trash and saves it. Does nothing if the bucket has no trash.
-    pub(in crate::state) fn change_trash(
-        &mut self,
-        name: &str,
-        change: impl FnOnce(&mut Trash),
-    ) -> Result<(), Error> {
-        if let Some(mut trash) = self.trash_of(name)? {
-            change(&mut trash);
-            self.save_trash(trash)?;
-        }
-        Ok(())
-    }
-
-    /// Makes room for another trash, if necessary by dropping an empty one of a deleted bucket. Returns false
-    /// if there is no room.
-    fn free_trash_slot(&mut self) -> Result<bool, Error> {
-        let all = trashes(self.store)?;
-        if all.len() < TRASHES_MAX {
-            return Ok(true);
-        }
-
-        for trash in all {
-            if trash.entries == 0 && bucket(self.store, &trash.name)?.is_none() {
-                self.save_trash(Trash { keep_s: 0, ..trash })?;
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     pub(super) fn save_entry(&mut self, entry: &TrashEntry) -> Result<(), Error> {
         let level = self.level()?;
         self.writes.push(entry.put(level));
@@ -273,7 +212,7 @@ impl ApplyBatch<'_> {
         bucket_name_of(key).map_or(Ok(false), |name| Ok(self.trash_of(name)?.is_some()))
     }
 
-    pub(super) fn trash_of(&mut self, name: &str) -> Result<Option<Trash>, Error> {
+    pub(in crate::state) fn trash_of(&mut self, name: &str) -> Result<Option<Trash>, Error> {
         if !self.trash.trashes.contains_key(name) {
             self.trash.trashes.insert(name.to_owned(), trash(self.store, name)?);
         }
@@ -281,7 +220,7 @@ impl ApplyBatch<'_> {
     }
 
     /// Writes a trash, or deletes its record if the trash is off and empty.
-    pub(super) fn save_trash(&mut self, trash: Trash) -> Result<(), Error> {
+    pub(in crate::state) fn save_trash(&mut self, trash: Trash) -> Result<(), Error> {
         let level = self.level()?;
         let name = trash.name.clone();
         let is_needed = trash.keep_s > 0 || trash.entries > 0;

@@ -9,7 +9,7 @@ use super::formats::{Departure, EntryV1, EntryV2, EntryV3};
 use crate::{
     Actor, Error, Malformed, WallTime,
     state::{
-        Head, Record, bucket_of, buckets, end_of_prefix,
+        Head, Record, bucket_of, bucket_record, end_of_prefix,
         formats::Versioned,
         head,
         layout::{TRASH_ENTRIES, TRASH_LISTS, TRASH_REFERENCES},
@@ -93,7 +93,7 @@ pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option
     // The bucket may have got its first rules since.
     if entry.inherited.at.is_none() {
         let written = entry.head.metadata.as_ref().map(|metadata| metadata.written);
-        entry.inherited.at = buckets::read_rules(store, name.as_bytes())?
+        entry.inherited.at = bucket_record::read_rules(store, name.as_bytes())?
             .map(|stored_rules| stored_rules.expiry_time_of(written));
     }
     Ok(Some(entry))

@@ -1,7 +1,7 @@
 //! A trash for each bucket (feature level 8): a value that users delete or replace stays there for a time, as
 //! an *entry*. To *purge* an entry is to delete it for good.
 //!
-//! - this module: a trash's settings, and when an entry is due;
+//! - this module: a trash's settings, and when an entry is due. `buckets` applies the changes of the settings;
 //! - `entries`: how entries are stored and read;
 //! - `formats`: the stored structs;
 //! - `apply`: how entries enter and come back;
@@ -52,7 +52,7 @@ pub struct Trash {
     /// The bucket's rules as admins have set them; `None` if the bucket exists and has exactly these rules.
     pub(super) admin_rules: Option<BucketRules>,
     /// The latest arrival, as a revision, among the values that an admin's rules have deleted.
-    evicted_through: Index,
+    pub(super) evicted_through: Index,
     pub entries: u64,
     /// The number of entries that were neither moved nor restored.
     pub files: u64,

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Error, WallTime, levels,
-    state::{ApplyBatch, ObjectOutcome, age_index::RETIRE_WRITES_MAX, bucket, head},
+    state::{ApplyBatch, BucketRules, ObjectOutcome, age_index::RETIRE_WRITES_MAX, head},
 };
 
 /// A version that was replaced sooner than this is short-lived.
@@ -47,16 +47,17 @@ fn had_short_life(entry: &TrashEntry) -> bool {
 }
 
 impl ApplyBatch<'_> {
-    /// Deletes the entries `ids` of a trash for good, as far as `cause` allows it. Stops early once the batch
-    /// has `RETIRE_WRITES_MAX` writes.
+    /// Deletes the entries `ids` from the trash of the bucket `name` for good, as far as `cause` allows it.
+    /// `rules` are the bucket's, or `None` if it was deleted. Stops early once the batch has
+    /// `RETIRE_WRITES_MAX` writes.
     pub(in crate::state) fn purge(
         &mut self,
         name: &str,
+        mut trash: Trash,
+        rules: Option<BucketRules>,
         ids: &[u64],
         cause: PurgeCause,
     ) -> Result<ObjectOutcome, Error> {
-        let Some(mut trash) = self.trash_of(name)? else { return Ok(ObjectOutcome::Unchanged) };
-        let rules = bucket(self.store, name)?.map(|bucket| bucket.rules);
         let now = self.now()?.saturating_add(u64::from(is_planted(Bug::TrashPurgedEarly)));
         let elapsed_s = |since: i64| i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since);
 
