@@ -1,8 +1,7 @@
-//! The record of a bucket, which has its creation time and its *rules*: the limits on the age and the total size
-//! of its values. The bucket `cams` has the keys that begin with `cams/`.
+//! The record of a bucket, which has its creation time and its *rules*: the limits on the age and the total
+//! size of its values. The bucket `cams` has the keys that begin with `cams/`.
 //!
-//! This is all that a write of a key needs to know about its bucket. `buckets` creates, changes and removes
-//! buckets, and reads them together with their usage and their trash.
+//! `buckets` creates, changes and removes buckets, and reads them together with their usage and their trash.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};

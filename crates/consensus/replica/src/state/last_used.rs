@@ -1,7 +1,7 @@
 //! When each login and access key was last used (level 7). A record exists only while its credential does.
 //!
-//! `logins` applies the command that records a use, which may also add a login. The leader decides how often a
-//! use is written; see `node::access::auth::last_used`.
+//! `logins` applies the command that records a use, which may also add a login. The leader decides how often
+//! a use is written; see `node::access::auth::last_used`.
 
 use serde::{Deserialize, Serialize};
 use storage::StateStore;

@@ -3,6 +3,19 @@
 //! `layout` lists the records, `command_properties` the commands, and `apply` executes them. Each feature has
 //! a module with its records, its readers and its part of apply.
 //!
+//! The modules are layered, from the lowest on:
+//! 1. the encoding: `layout`, `formats`, `table`;
+//! 2. the shared records and types: `separate_values`, `record`, `bucket_record`, `references`, `changes`;
+//! 3. `locks` and `trust`, then `outcome`, which includes their outcomes, and `features`;
+//! 4. the indexes, such as `moves`, `age_index` and `pictures`, and then `values`, which keeps them in step;
+//! 5. the other features. A command that spans several tables lies above them, as `buckets` lies above
+//!    `trash`, and `access` above `logouts`;
+//! 6. `command` and `apply`.
+//!
+//! Imports lead downwards, except for `Value` and `Condition`, which `command` defines for all layers. The
+//! methods of `ApplyBatch` are not layered: `values` offers a deleted value to the trash, and the trash
+//! restores it through `values`.
+//!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
 //!   randomness or on settings;

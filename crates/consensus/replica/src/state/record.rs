@@ -418,8 +418,8 @@ impl RecordHeader {
     }
 }
 
-/// Whether a value begins like a JPEG, PNG, GIF or WebP file. The picture index depends on this list, so it is
-/// frozen at feature level 6.
+/// Whether a value begins like a JPEG, PNG, GIF or WebP file. The picture index depends on this list, so it
+/// is frozen at feature level 6.
 pub(super) fn has_picture_signature(bytes: &[u8]) -> bool {
     matches!(
         bytes,

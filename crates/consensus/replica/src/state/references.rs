@@ -21,8 +21,8 @@ pub struct BlobRef {
     pub size: u64,
 }
 
-/// A group of [`Content`](super::Content)s whose hashes begin with the same bits. With a million files, a shard
-/// has about 60.
+/// A group of [`Content`](super::Content)s whose hashes begin with the same bits. With a million files, a
+/// shard has about 60.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shard(pub u16);
 

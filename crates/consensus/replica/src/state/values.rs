@@ -1,5 +1,5 @@
-//! Writes, copies, moves and deletes the values of keys. Every command does that through `replace` and `remove`,
-//! which keep the blob references and all indexes in step with the records.
+//! Writes, copies, moves and deletes the values of keys. Every command does that through `replace` and
+//! `remove`, which keep the blob references and all indexes in step with the records.
 
 use bytes::Bytes;
 use raft::{

@@ -1,7 +1,8 @@
 //! A trash for each bucket (feature level 8): a value that users delete or replace stays there for a time, as
 //! an *entry*. To *purge* an entry is to delete it for good.
 //!
-//! - this module: a trash's settings, and when an entry is due. `buckets` applies the changes of the settings;
+//! - this module: a trash's settings, and when an entry is due. `buckets` applies the changes of the
+//!   settings;
 //! - `entries`: how entries are stored and read;
 //! - `formats`: the stored structs;
 //! - `apply`: how entries enter and come back;
