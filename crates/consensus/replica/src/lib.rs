@@ -25,6 +25,7 @@ mod log_retention;
 mod member;
 mod object;
 pub mod state;
+mod value;
 
 pub use error::{Error, Malformed};
 pub use formation::{Formation, Plan, Sighting, Step};
@@ -36,10 +37,11 @@ pub use member::{
 pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
-    command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
+    command::{Command, Operation, Stamp},
     command_properties::{Batching, CommandProperties, NewData, Proposer},
     origin::{Actor, Origin},
 };
+pub use value::{Condition, INLINE_VALUE_MAX_BYTES, Value};
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.
 /// Nodes that announce no level have level 0.

@@ -8,17 +8,14 @@
 //! Every member decodes every command, so a decoded command borrows its bytes from the entry:
 //! `Command<&[u8]>`.
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::{
     AccessChange, AlbumStep, BackupFindings, BackupNote, BucketChange, CameraChange, IncidentChange,
     LockChange, LoginChange, MirrorChange, NotifyChange, ProtectionReport, SettingsChange, Transaction,
     TrustChange, UploadChange, UsedCredential,
 };
-use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
-
-/// Longest value kept in the database itself; larger ones are blobs.
-pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
+use crate::{Condition, Key, Malformed, Metadata, Origin, Value, WallTime};
 
 const FORMAT: u8 = 1;
 /// The format of a command that is followed by its origin.
@@ -167,41 +164,6 @@ pub enum Operation<B = Vec<u8>> {
     },
 }
 
-/// The bytes of a value, or a reference to the blobs that hold them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(bound(serialize = "B: AsRef<[u8]>", deserialize = "B: Deserialize<'de> + AsRef<[u8]>"))]
-pub enum Value<B = Vec<u8>> {
-    Inline(#[serde(serialize_with = "as_bytes")] B),
-    /// The manifest of a blob: its bytes are in a file named after their hash.
-    Blob {
-        hash: [u8; 32],
-        size: u64,
-    },
-    /// A value that was uploaded in parts, each of which is a blob (level 1). Occurs only in records, never
-    /// in a command.
-    Parts {
-        /// Hash of the whole value.
-        hash: [u8; 32],
-        size: u64,
-        /// The id of the list of its parts.
-        list: u64,
-    },
-}
-
-/// A condition on a key, checked when the entry is applied. If it does not hold, nothing is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Condition {
-    Always,
-    Absent,
-    /// The key exists with this modify revision.
-    Revision(u64),
-}
-
-/// Serializes bytes as one slice, where serde would write them one by one. The encoding is the same.
-fn as_bytes<S: Serializer>(bytes: &impl AsRef<[u8]>, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_bytes(bytes.as_ref())
-}
-
 impl<'a> Command<&'a [u8]> {
     /// Decodes a command of either format. Rejects trailing bytes, and a `Value::Parts`.
     pub fn decode(bytes: &'a [u8]) -> Result<Command<&'a [u8]>, Malformed> {
@@ -219,12 +181,6 @@ impl<'a> Command<&'a [u8]> {
             Ok((command, [])) if !Command::names_parts(&command) => Ok(command),
             _ => Err(Malformed("command")),
         }
-    }
-
-    /// Whether the command stores a `Value::Parts`, which is invalid. Only apply gives a key a list of parts,
-    /// because each list belongs to one key.
-    fn names_parts(&self) -> bool {
-        matches!(self.operation.spec().new_data, NewData::Value { value: Value::Parts { .. }, .. })
     }
 
     /// Returns a copy that can outlive the log entry.
@@ -307,28 +263,6 @@ impl<'a> Command<&'a [u8]> {
         };
 
         Command { session: self.session, operation, origin: self.origin.clone() }
-    }
-}
-
-impl<B: AsRef<[u8]>> Value<B> {
-    pub fn size(&self) -> u64 {
-        match self {
-            Value::Inline(bytes) => bytes.as_ref().len() as u64,
-            Value::Blob { size, .. } | Value::Parts { size, .. } => *size,
-        }
-    }
-
-    /// Converts the bytes of an inline value, and copies any other value.
-    pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a B) -> T) -> Value<T> {
-        match *self {
-            Value::Inline(ref bytes) => Value::Inline(convert(bytes)),
-            Value::Blob { hash, size } => Value::Blob { hash, size },
-            Value::Parts { hash, size, list } => Value::Parts { hash, size, list },
-        }
-    }
-
-    pub fn owned(&self) -> Value {
-        self.map(|bytes| bytes.as_ref().to_vec())
     }
 }
 

@@ -72,6 +72,12 @@ impl<B: AsRef<[u8]>> Command<B> {
         let origin_level = if self.origin.is_some() { levels::TRASH } else { levels::BASE };
         CommandProperties { level: spec.level.max(origin_level), ..spec }
     }
+
+    /// Whether the command stores a `Value::Parts`, which is invalid. Only apply gives a key a list of parts,
+    /// because each list belongs to one key.
+    pub(super) fn names_parts(&self) -> bool {
+        matches!(self.operation.spec().new_data, NewData::Value { value: Value::Parts { .. }, .. })
+    }
 }
 
 impl<B: AsRef<[u8]>> Operation<B> {

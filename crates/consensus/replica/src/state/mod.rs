@@ -12,9 +12,8 @@
 //!    `trash`, and `access` above `logouts`;
 //! 6. `command` and `apply`.
 //!
-//! Imports lead downwards, except for `Value` and `Condition`, which `command` defines for all layers. The
-//! methods of `ApplyBatch` are not layered: `values` offers a deleted value to the trash, and the trash
-//! restores it through `values`.
+//! Imports lead downwards. The methods of `ApplyBatch` are not layered: `values` offers a deleted value to the
+//! trash, and the trash restores it through `values`.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
