@@ -127,4 +127,19 @@ mod tests {
         drop(queue.wait_for_turn(AFTER_PICTURE_BYTES));
         assert!(has_room_beside_one());
     }
+
+    #[test]
+    fn only_a_small_upload_counts_as_a_picture() {
+        let dir = tempfile::tempdir().unwrap();
+        let blobs = crate::Blobs::open(dir.path()).unwrap();
+        let is_restricted_after = |size: usize| {
+            let mut upload = blobs.create().unwrap();
+            upload.write(&vec![7; size]).unwrap();
+            upload.finish().unwrap();
+            blobs.0.sync_queue.lock().restricted_bytes > 0
+        };
+
+        assert!(!is_restricted_after(1 << 20));
+        assert!(is_restricted_after((1 << 20) - 1));
+    }
 }
