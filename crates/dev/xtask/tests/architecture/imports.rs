@@ -1,9 +1,10 @@
-//! Finds import cycles between the top-level modules of a crate, or between the children of any module, and
-//! imports that break the layers of a module.
+//! Finds import cycles among the children of each module, and imports that break the layers of a module.
 //!
-//! An import is a path that starts with `crate` or `super`, in a `use` or anywhere else. A name that the crate
-//! root imports from a module counts as that module's. Code under `#[cfg(test)]` does not count. This reads
-//! tokens and not a syntax tree, so it also sees the paths in macro calls.
+//! An import is a path that starts with `crate` or `super`, in a `use` or anywhere else. It leads to the module
+//! that declares the item, also through re-exports. Code under `#[cfg(test)]` does not count. This reads tokens
+//! and not a syntax tree, so it also sees the paths in macro calls.
+
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -11,43 +12,91 @@ use std::path::{Path, PathBuf};
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// For each top-level module, the modules that it uses, each with the imports that refer to it.
+/// The path of a module, or of an item, from the crate root.
+type ItemPath = Vec<String>;
+
+/// For each module, the modules that it uses, each with the imports that refer to it.
 type Graph<'a> = BTreeMap<&'a str, BTreeMap<&'a str, BTreeSet<String>>>;
 
-/// Describes a shortest cycle through each module that is on one.
-pub fn cycles(root_file: &Path) -> Vec<String> {
-    cycles_in(&Source::read(root_file, Vec::new(), false))
+/// Finds the cycles among siblings, anywhere in a crate. Returns each with the file of the siblings' parent.
+pub fn cycles(root_file: &Path) -> Vec<(PathBuf, String)> {
+    let source = Source::read(root_file, false);
+    let mut cycles = Vec::new();
+    for (parent, Module { file, .. }) in &source.modules {
+        let found = cycles_in(&source, |module| Some(module.strip_prefix(&parent[..])?.first()?.as_str()));
+        cycles.extend(found.into_iter().map(|cycle| (file.clone(), cycle)));
+    }
+    cycles
 }
 
-/// Like [`cycles`], for the children of the module in this folder. Its `mod.rs` counts as the root.
-pub fn cycles_below(folder: &Path) -> Vec<String> {
-    cycles_in(&Source::read_folder(folder))
+/// Describes each import of a crate that leads to a later layer, and each cycle among the layers' modules.
+///
+/// Each of `layers` has the paths of its modules, separated by spaces. A module that is not listed belongs to the
+/// innermost listed one that contains it. It is an error if there is none, or if a listed module does not exist.
+pub fn against_order(root_file: &Path, layers: &[&str]) -> Vec<String> {
+    let source = Source::read(root_file, false);
+    let numbered = layers.iter().enumerate();
+    let layer_of: BTreeMap<&str, usize> = numbered
+        .flat_map(|(number, names)| names.split_whitespace().map(move |name| (name, number)))
+        .collect();
+    let listed_module = |module: &[String]| innermost(module, layer_of.keys().copied());
+
+    let exists = |name: &str| source.modules.keys().any(|module| module.join("::") == name);
+    let gone = layer_of.keys().filter(|name| !exists(name));
+    let mut violations: Vec<String> =
+        gone.map(|name| format!("{name} is gone: remove it from its layer")).collect();
+
+    for import in source.imports.iter().filter(|import| !import.module.is_empty()) {
+        match (listed_module(&import.module), listed_module(&import.target)) {
+            (Some(from), Some(to)) if layer_of[from] >= layer_of[to] => {}
+            (Some(_), Some(_)) => violations.push(format!("{}, of a later layer", source.describe(import))),
+            _ => violations.push(format!("{}, but one of them has no layer", source.describe(import))),
+        }
+    }
+
+    violations.extend(cycles_in(&source, listed_module));
+    violations
 }
 
-/// Describes each import within the module in `folder` that `layers` does not allow.
+/// Describes each import within the module `parent` of a crate that `layers` does not allow.
 ///
 /// `layers` has the path of each layer below that module, with the other layers that it may use. A module
 /// belongs to the innermost layer that contains it. The rest is the top layer, which no other may use.
-pub fn against_layers(folder: &Path, layers: &[(&str, &str)]) -> Vec<String> {
-    let layer_of = |path: &[String]| {
-        (1..=path.len()).rev().find_map(|len| layers.iter().find(|(name, _)| *name == path[..len].join("::")))
+pub fn against_layers(root_file: &Path, parent: &str, layers: &[(&str, &str)]) -> Vec<String> {
+    let parent: ItemPath = parent.split("::").map(String::from).collect();
+    let layer_of = |module: &[String]| innermost(module, layers.iter().map(|(name, _)| *name));
+    let may_use = |from, to| {
+        let allowed = crate::lookup(layers, from).expect("the layer is listed");
+        from == to || allowed.split_whitespace().any(|name| name == to)
     };
 
-    let source = Source::read_folder(folder);
-    let is_forbidden = |import: &&Import| match (layer_of(&import.module), layer_of(&import.path)) {
-        (None, _) => false,
-        (Some(_), None) => true,
-        (Some((from, allowed)), Some((to, _))) => {
-            from != to && !allowed.split_whitespace().any(|name| name == *to)
-        }
+    let is_forbidden = |import: &&Import| {
+        let Some(from) = import.module.strip_prefix(&parent[..]).and_then(layer_of) else { return false };
+        // The written path counts here, because a layer may offer the items of those below it.
+        let Some(target) = import.path.strip_prefix(&parent[..]) else { return false };
+        layer_of(target).is_none_or(|to| !may_use(from, to))
     };
+    let source = Source::read(root_file, false);
     source.imports.iter().filter(is_forbidden).map(|import| source.describe(import)).collect()
 }
 
-fn cycles_in(source: &Source) -> Vec<String> {
+/// All source files of the crate, including those for tests.
+pub fn files(root_file: &Path) -> Vec<PathBuf> {
+    Source::read(root_file, true).modules.into_values().map(|module| module.file).collect()
+}
+
+/// Returns the innermost of the `listed` modules that is `module` or contains it.
+fn innermost<'a>(module: &[String], listed: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let contains = |name: &&str| name.split("::").eq(module.iter().take(name.split("::").count()));
+    listed.filter(contains).max_by_key(|name| name.len())
+}
+
+/// Describes a shortest cycle through each module that is on one. `group_of` returns the name under which a
+/// module counts, or `None` to leave it out.
+fn cycles_in<'a>(source: &'a Source, group_of: impl Fn(&'a [String]) -> Option<&'a str>) -> Vec<String> {
     let mut graph = Graph::new();
     for import in &source.imports {
-        if let (Some(from), Some(to)) = (import.module.first(), source.owner(&import.path[0]))
+        if let (Some(from), Some(to)) = (group_of(&import.module), group_of(&import.target))
             && from != to
         {
             graph.entry(from).or_default().entry(to).or_default().insert(source.describe(import));
@@ -63,11 +112,6 @@ fn cycles_in(source: &Source) -> Vec<String> {
     let mut reported = BTreeSet::new();
     let cycles = graph.keys().filter_map(|module| shortest_cycle(&graph, module));
     cycles.filter(|cycle| reported.insert(BTreeSet::from_iter(cycle.clone()))).map(describe).collect()
-}
-
-/// All source files of the crate, including those for tests.
-pub fn files(root_file: &Path) -> Vec<PathBuf> {
-    Source::read(root_file, Vec::new(), true).files
 }
 
 /// Searches breadth-first for a path from `start` back to itself. The result has `start` at both ends.
@@ -90,71 +134,86 @@ fn shortest_cycle<'a>(graph: &Graph<'a>, start: &'a str) -> Option<Vec<&'a str>>
 }
 
 struct Import {
-    file: PathBuf,
     /// The module that contains the import.
-    module: Vec<String>,
-    /// The imported path, relative to the root.
-    path: Vec<String>,
+    module: ItemPath,
+    path: ItemPath,
+    /// The module that declares the imported item, or the imported module itself.
+    target: ItemPath,
 }
 
-/// The files, modules and imports found by scanning a crate, or one of its modules.
 #[derive(Default)]
+struct Module {
+    file: PathBuf,
+    /// The identifiers that follow a keyword such as `struct`.
+    declared: BTreeSet<String>,
+    /// Each name that a `use` brings into the module, with its path.
+    used: BTreeMap<String, ItemPath>,
+    /// The modules from which it imports with a glob.
+    globs: Vec<ItemPath>,
+}
+
+/// The modules and imports found by scanning a crate.
 struct Source {
     /// Whether code under `#[cfg(test)]` is scanned too.
     with_tests: bool,
     root_dir: PathBuf,
-    /// The path of the module that counts as the root; empty for the whole crate.
-    root_module: Vec<String>,
-    files: Vec<PathBuf>,
+    modules: BTreeMap<ItemPath, Module>,
     imports: Vec<Import>,
-    /// Each top-level module with the identifiers in it that follow a keyword such as `struct`.
-    modules: BTreeMap<String, BTreeSet<String>>,
-    /// Each name that the crate root imports, with the first segment of its path.
-    reexports: BTreeMap<String, String>,
-    /// The first segments of the crate root's glob imports.
-    globs: Vec<String>,
 }
 
 impl Source {
-    fn read(root_file: &Path, root_module: Vec<String>, with_tests: bool) -> Source {
-        let mut source = Source {
-            with_tests,
-            root_module,
-            root_dir: root_file.parent().unwrap().into(),
-            ..Source::default()
-        };
+    fn read(root_file: &Path, with_tests: bool) -> Source {
+        let root_dir = root_file.parent().unwrap().into();
+        let mut source = Source { with_tests, root_dir, modules: BTreeMap::new(), imports: Vec::new() };
         source.read_file(root_file, &[]);
+
+        // Re-exports can be followed only once all modules are known.
+        let imports = std::mem::take(&mut source.imports).into_iter();
+        source.imports =
+            imports.map(|import| Import { target: source.follow(&import.path, 0), ..import }).collect();
         source
     }
 
-    /// Scans the module in `folder`, which must be below its crate's `src`.
-    fn read_folder(folder: &Path) -> Source {
-        let src = folder.ancestors().find(|path| path.ends_with("src")).unwrap();
-        let module = folder.strip_prefix(src).unwrap().iter().map(|name| name.to_string_lossy().into_owned());
-        Source::read(&folder.join("mod.rs"), module.collect(), false)
-    }
-
     fn describe(&self, import: &Import) -> String {
-        let file = import.file.strip_prefix(&self.root_dir).unwrap();
-        let path = [&self.root_module[..], &import.path].concat();
-        format!("{} uses crate::{}", file.display(), path.join("::"))
+        let file = self.modules[&import.module].file.strip_prefix(&self.root_dir).unwrap();
+        format!("{} uses crate::{}", file.display(), import.path.join("::"))
     }
 
-    /// Returns the top-level module that a name at the crate root belongs to: the module of that name, or the
-    /// one that the root imports the name from. `None` if there is neither.
-    fn owner(&self, name: &str) -> Option<&str> {
-        let module = |name: &str| self.modules.get_key_value(name);
-        let by_glob =
-            || self.globs.iter().filter_map(|glob| module(glob)).find(|(_, items)| items.contains(name));
-        let owner =
-            module(name).or_else(|| self.reexports.get(name).map_or_else(by_glob, |first| module(first)));
-        owner.map(|(name, _)| name.as_str())
+    /// Returns the module that `path` leads to. An item of another crate counts for the module that imports it.
+    /// `depth` is the number of re-exports that have led here.
+    fn follow(&self, path: &[String], depth: usize) -> ItemPath {
+        let mut current = ItemPath::new();
+        for (position, name) in path.iter().enumerate() {
+            let child = [&current[..], &path[position..=position]].concat();
+            if self.modules.contains_key(&child) {
+                current = child;
+                continue;
+            }
+
+            let Module { declared, used, globs, .. } = &self.modules[&current];
+            if depth == REEXPORTS_MAX {
+                break;
+            }
+            if let Some(original) = used.get(name) {
+                return self.follow(&[original, &path[position + 1..]].concat(), depth + 1);
+            }
+            if declared.contains(name) {
+                break;
+            }
+            let mut by_glob = globs.iter().map(|glob| self.follow(glob, depth + 1));
+            return by_glob.find(|module| self.modules[module].declared.contains(name)).unwrap_or(current);
+        }
+        current
     }
 
     fn read_file(&mut self, file: &Path, module: &[String]) {
         let text = fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-        self.files.push(file.into());
+        self.module(module).file = file.into();
         self.scan(text.parse().unwrap(), file, module);
+    }
+
+    fn module(&mut self, path: &[String]) -> &mut Module {
+        self.modules.entry(path.into()).or_default()
     }
 
     /// Records the imports and declarations in `stream`, which is part of `module`, and follows each `mod`.
@@ -178,36 +237,27 @@ impl Source {
                     self.scan_module(body, file, &[module, &[name.to_string()]].concat());
                     rest = after;
                 }
-                // A `use` in the root lets other modules reach the item as `crate::Name`.
-                _ if is(token, "use") && module.is_empty() => {
-                    for (path, name) in take_paths(&mut rest) {
-                        let first = path.into_iter().find(|segment| segment != "crate" && segment != "self");
+                // A `use` lets other modules reach the item through this one. The next arm sees its tokens again.
+                _ if is(token, "use") => {
+                    for (path, name) in take_paths(&mut { tail }) {
+                        let path = resolve(&path, module);
                         match name.as_str() {
-                            "*" => self.globs.extend(first),
-                            _ => self.reexports.extend(first.map(|first| (name, first))),
+                            "*" => self.module(module).globs.push(path[..path.len() - 1].into()),
+                            _ => drop(self.module(module).used.insert(name, path)),
                         }
                     }
                 }
-                // An import. One that leads outside the root module is ignored.
                 (_, [colon, ..]) if (is(token, "crate") || is(token, "super")) && is(colon, ":") => {
                     rest = before;
-                    let root = self.root_module.as_slice();
                     for (path, _) in take_paths(&mut rest) {
-                        let absolute = resolve(&path, &[root, module].concat());
-                        let path = absolute.strip_prefix(root).unwrap_or_default().to_vec();
-                        let import = Import { file: file.into(), module: module.into(), path };
-                        if !import.path.is_empty() {
-                            self.imports.push(import);
-                        }
+                        let path = resolve(&path, module);
+                        self.imports.push(Import { module: module.into(), path, target: ItemPath::new() });
                     }
                 }
-                // A declaration, which the root may import with a glob.
                 (_, [TokenTree::Ident(name), ..])
                     if DECLARATIONS.iter().any(|keyword| is(token, keyword)) =>
                 {
-                    if let Some(top) = module.first() {
-                        self.modules.entry(top.clone()).or_default().insert(name.to_string());
-                    }
+                    self.module(module).declared.insert(name.to_string());
                 }
                 _ => {}
             }
@@ -216,8 +266,8 @@ impl Source {
 
     /// Scans a module, inline or in its own file. `body` is the token after `mod NAME`: a block or `;`.
     fn scan_module(&mut self, body: &TokenTree, file: &Path, module: &[String]) {
-        self.modules.entry(module[0].clone()).or_default();
         if let TokenTree::Group(inline) = body {
+            self.module(module).file = file.into();
             return self.scan(inline.stream(), file, module);
         }
 
@@ -232,6 +282,9 @@ impl Source {
         !self.with_tests && (text == "[cfg(test)]" || text.starts_with("[cfg(all(test,"))
     }
 }
+
+/// The longest chain of re-exports that is followed. `use name::name` of another crate would be an endless one.
+const REEXPORTS_MAX: usize = 8;
 
 /// The keywords that precede the name of a new item.
 const DECLARATIONS: [&str; 7] = ["struct", "enum", "trait", "type", "fn", "const", "static"];
@@ -298,101 +351,4 @@ fn resolve(path: &[String], module: &[String]) -> Vec<String> {
         }
     }
     resolved
-}
-
-/// The cycles of a crate in which `a` uses `b`, and `b/inner.rs` has this text.
-fn cycles_with(inner: &str) -> Vec<String> {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir(dir.path().join("b")).unwrap();
-    for (file, text) in [
-        ("lib.rs", "mod a; mod b; mod c { use crate::a::A; } pub use a::{A as Renamed, *}; pub struct Root;"),
-        ("a.rs", "use crate::b::B; pub struct A; pub fn globbed() {}"),
-        ("b/mod.rs", "mod inner; pub struct B;"),
-        ("b/inner.rs", inner),
-    ] {
-        fs::write(dir.path().join(file), text).unwrap();
-    }
-    cycles(&dir.path().join("lib.rs"))
-}
-
-#[test]
-fn reports_a_cycle_with_its_imports() {
-    assert_eq!(
-        cycles_with("use crate::{Root, a::A};"),
-        ["a -> b -> a\n    a.rs uses crate::b::B\n    b/inner.rs uses crate::a::A"]
-    );
-    assert!(cycles_with("use crate::c;")[0].starts_with("a -> b -> c -> a\n"));
-}
-
-#[test]
-fn finds_cycles_between_the_children_of_a_module() {
-    let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("src/parent");
-    fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join("mod.rs"), "mod a { use super::b::B; } mod b; pub use self::a::A;").unwrap();
-    for (text, count) in [
-        ("use super::a::A;", 1),
-        ("use super::A;", 1),
-        ("use crate::parent::a::A;", 1),
-        ("use crate::a::A;", 0),
-        ("use super::super::a::A;", 0),
-    ] {
-        fs::write(folder.join("b.rs"), text).unwrap();
-        assert_eq!(cycles_below(&folder).len(), count, "{text}");
-    }
-}
-
-#[test]
-fn finds_imports_against_the_layers() {
-    let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("src/outer/parent");
-    fs::create_dir_all(folder.join("high")).unwrap();
-    fs::write(
-        folder.join("mod.rs"),
-        "mod top { use super::high::H; } mod high { mod a; mod b {} } mod low {}",
-    )
-    .unwrap();
-    let layers = [("low", ""), ("high::a", "low"), ("high::b", "low"), ("high", "low high::a high::b")];
-    for (text, count) in [
-        ("use super::super::low::L;", 0),
-        ("use crate::outer::parent::high::a::A;", 0),
-        ("use crate::top::T;", 0),
-        ("use super::H;", 1),
-        ("use super::b::B;", 1),
-        ("use crate::outer::parent::top::T;", 1),
-        ("fn f() { super::super::in_root() }", 1),
-    ] {
-        fs::write(folder.join("high/a.rs"), text).unwrap();
-        assert_eq!(against_layers(&folder, &layers).len(), count, "{text}");
-    }
-}
-
-#[test]
-fn finds_every_form_of_import() {
-    for inner in [
-        "fn f() { let _ = crate::a::A; }",
-        "fn f() { dbg!(crate::a::A); }",
-        "use super::super::a::{self};",
-        "mod deeper { use super::super::super::a::A; }",
-        "use crate::Renamed;",
-        "use crate::globbed;",
-        "#[cfg(test)] mod tests {} use crate::a::A;",
-        "struct S { #[cfg(test)] x: u8, y: crate::a::A }",
-        "#[cfg(not(test))] use crate::a::A;",
-    ] {
-        assert_eq!(cycles_with(inner).len(), 1, "{inner}");
-    }
-}
-
-#[test]
-fn ignores_tests_comments_and_local_imports() {
-    for inner in [
-        "use super::B; use crate::Root; pub(crate) fn f() {}",
-        "/// [`crate::a::A`]\nconst TEXT: &str = \"crate::a::A\";",
-        "#[cfg(test)] mod tests { use crate::a::A; }",
-        "#[cfg(test)] impl<X, Y> From<crate::a::A> for S<X, Y> {}",
-        "#![cfg(test)] use crate::a::A;",
-    ] {
-        assert_eq!(cycles_with(inner), [""; 0], "{inner}");
-    }
 }

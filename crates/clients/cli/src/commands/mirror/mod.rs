@@ -4,7 +4,7 @@
 //! and `adopt`, `check` and `list` are subcommands. They may use every layer. [`copy`] decides what to send
 //! and what counts as proof. Below it, [`remote`] stores, looks up and reads files, and hides the two ways to
 //! drive rclone. [`machine`] is at the bottom. No import runs upward, which
-//! `crates/dev/xtask/tests/architecture.rs` checks.
+//! `crates/dev/xtask/tests/architecture/modules.rs` checks.
 
 mod adopt;
 mod args;
