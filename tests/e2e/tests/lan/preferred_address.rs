@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use e2e::{Cluster, Lan, Noise, eventually, on_lan};
+use e2e::{Board, Cluster, Lan, Noise, eventually, on_lan};
 
 const LIMIT_S: u64 = 60;
 /// The board whose addresses change, and the one that sends to it.
@@ -12,6 +12,8 @@ const SENDER: usize = 0;
 /// The delay of the slower address, which is long enough to stand out on a busy machine.
 const DELAY: Duration = Duration::from_millis(200);
 const FILE_BYTES: u64 = 500_000;
+/// The size of a value that travels in the log.
+const VALUE_BYTES: u64 = 60_000;
 
 #[test]
 #[ignore = "end-to-end"]
@@ -25,6 +27,7 @@ fn cable_is_preferred_to_wifi_unless_it_is_pulled() {
 
         restart_receiver(&mut cluster).await;
         has_order(&cluster, [board.address, wifi.address]).await;
+        log_avoids(&cluster, wifi).await;
         wifi.conditions().arrived_bytes = 0;
         replicate(&cluster, 1).await;
         assert!(wifi.conditions().arrived_bytes < FILE_BYTES, "the file has crossed the Wi-Fi");
@@ -33,9 +36,11 @@ fn cable_is_preferred_to_wifi_unless_it_is_pulled() {
         cluster.nodes[RECEIVER].host = wifi.address.to_string();
         has_order(&cluster, [wifi.address, board.address]).await;
         replicate(&cluster, 2).await;
+        assert!(wifi_bytes_of_a_write(&cluster, wifi).await >= VALUE_BYTES, "the log has not used the Wi-Fi");
 
         board.network.ip("link set eth0 up\n").unwrap();
         has_order(&cluster, [board.address, wifi.address]).await;
+        log_avoids(&cluster, wifi).await;
         cluster.assert_no_panics();
     });
 }
@@ -86,6 +91,25 @@ async fn has_order<const N: usize>(cluster: &Cluster, expected: [Ipv4Addr; N]) {
         addresses.filter_map(|address| address.split_once(':')?.0.parse().ok()).collect()
     };
     eventually(LIMIT_S, &format!("the order is {expected:?}"), listed, |listed| *listed == expected).await;
+}
+
+/// Waits until a small value gets from the sender to the receiver without crossing `wifi`.
+async fn log_avoids(cluster: &Cluster, wifi: &Board) {
+    let bytes = async || wifi_bytes_of_a_write(cluster, wifi).await;
+    eventually(LIMIT_S, "the log has left the Wi-Fi", bytes, |bytes| *bytes < VALUE_BYTES).await;
+}
+
+/// Writes a small value on the sender, and reads it on the receiver. Returns the bytes that have arrived over
+/// `wifi` meanwhile.
+async fn wifi_bytes_of_a_write(cluster: &Cluster, wifi: &Board) -> u64 {
+    let value = "v".repeat(VALUE_BYTES as usize);
+    let before = wifi.conditions().arrived_bytes;
+
+    let write = async || cluster.kv(SENDER).set(b"value", value.clone()).await;
+    eventually(LIMIT_S, "the value is stored", write, Result::is_ok).await.unwrap();
+    let read = async || cluster.kv(RECEIVER).get(b"value").await;
+    eventually(LIMIT_S, "the receiver has the value", read, Result::is_ok).await.unwrap();
+    wifi.conditions().arrived_bytes - before
 }
 
 /// Uploads the `number`th file on the sender, and waits until the receiver has it.

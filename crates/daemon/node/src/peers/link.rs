@@ -3,6 +3,9 @@
 //! Messages are never kept for later: those that wait while there is no stream are dropped when one opens.
 //! Raft repeats what still matters, and outdated messages would only load the network.
 //!
+//! A stream moves to an address that is much faster, such as that of a cable which is plugged in again. The old
+//! stream carries the messages until the new one is open, so a move that fails costs nothing.
+//!
 //! A peer below the floor of feature levels gets no stream, because it would exit on the entries. To Raft this is
 //! a partition, so the peer keeps its data, and catches up once it is upgraded.
 
@@ -22,6 +25,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
 
 use super::{
     DialError, PeerConnection,
@@ -34,7 +38,7 @@ use crate::{
     engine::Inbox,
     monitoring::events,
     net::traffic::{Traffic, unless_stalled},
-    peers::address_book::Address,
+    peers::address_book::{Address, StreamGuard},
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -80,6 +84,17 @@ impl Dials {
         self.addresses.remove(&address);
         Some((address, connection.ok()?))
     }
+}
+
+/// A stream that the peer has accepted.
+struct Stream {
+    address: Address,
+    frames: mpsc::Sender<wire::PeerFrame>,
+    /// The peer sends nothing after its welcome, so this only tells when the stream ends.
+    welcomes: Streaming<wire::PeerWelcome>,
+    traffic: Traffic,
+    /// Keeps the stream registered as up, with the feature level that the peer has reported on it.
+    _guard: StreamGuard,
 }
 
 /// Why a stream did not open, or has ended.
@@ -152,11 +167,63 @@ impl Link {
         outbound: &mut mpsc::Receiver<Envelope>,
         is_up: &mut bool,
     ) -> Result<(), StreamError> {
+        let mut stream = self.open_stream(address, connection).await?;
+
+        // Drop the messages that were queued while there was no stream.
+        while outbound.try_recv().is_ok() {}
+        *dials = Dials::default();
+        *is_up = true;
+        log::info!(peer:% = self.peer, address:%; "stream to a peer is up");
+
+        loop {
+            self.inbox.complete([Input::Connected(self.peer)]);
+            stream = tokio::select! {
+                result = stream.welcomes.message() => {
+                    return Err(result.as_ref().err().map_or("the peer closed it", |status| status.message()).into());
+                }
+                result = forward(outbound, &stream.frames, &stream.traffic) => return result.map_err(StreamError::from),
+                faster = self.open_faster_stream(&stream.address) => faster,
+            };
+
+            log::info!(peer:% = self.peer, address:% = stream.address; "moved the stream to a faster address");
+            self.forget_connections();
+        }
+    }
+
+    /// Waits until the peer has an address that is much faster than `current`, and opens a stream there.
+    async fn open_faster_stream(&self, current: &Address) -> Stream {
+        let Node { book, tls, .. } = &*self.node;
+        let mut changes = book.changes();
+        loop {
+            if let Some(address) = book.faster_address(self.peer, current)
+                && let Ok(connection) = record_outcome(book, &address, dial(tls, &address)).await
+                && let Ok(stream) = self.open_stream(&address, connection).await
+            {
+                return stream;
+            }
+            changes.changed().await.expect("the book outlives its links");
+        }
+    }
+
+    /// Makes the next blobs and relayed writes dial the peer anew. Those on their way finish where they are.
+    fn forget_connections(&self) {
+        self.node.blobs.links.forget(self.peer);
+        if let Some(connection) = self.node.relay.connection_to(self.peer) {
+            self.node.relay.discard(&connection);
+        }
+    }
+
+    /// Sends the hello, and checks by the welcome that the peer is the expected node, and not too old.
+    async fn open_stream(
+        &self,
+        address: &Address,
+        connection: PeerConnection,
+    ) -> Result<Stream, StreamError> {
         let (frames, stream) = mpsc::channel(FRAMES_QUEUED);
         let hello = wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(self.hello())) };
         frames.try_send(hello).expect("the queue is new");
 
-        let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
+        timeout(HELLO_TIMEOUT, async {
             let PeerConnection { mut client, proven_id, traffic, .. } = connection;
             if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
                 return Err(StreamError::from("another node answers there now"));
@@ -184,26 +251,12 @@ impl Link {
                 Err(StreamError::TooOld(message))
             } else {
                 self.node.book.record_stream(self.peer, boot);
-                Ok((welcomes, level, traffic))
+                let _guard = self.node.book.streams.open(self.peer, level);
+                Ok(Stream { address: address.clone(), frames, welcomes, traffic, _guard })
             }
         })
         .await
-        .map_err(|_| "no welcome in time")??;
-
-        // Drop the messages that were queued while there was no stream.
-        while outbound.try_recv().is_ok() {}
-        *dials = Dials::default();
-        *is_up = true;
-        let _stream_guard = self.node.book.streams.open(self.peer, level);
-        self.inbox.complete([Input::Connected(self.peer)]);
-        log::info!(peer:% = self.peer, address:%; "stream to a peer is up");
-
-        tokio::select! {
-            result = welcomes.message() => {
-                Err(result.as_ref().err().map_or("the peer closed it", |status| status.message()).into())
-            }
-            result = forward(outbound, &frames, &traffic) => result.map_err(StreamError::from),
-        }
+        .map_err(|_| "no welcome in time")?
     }
 
     /// Passes on what the peer's refusal of a stream says about this node. `is_proven` is false in an open

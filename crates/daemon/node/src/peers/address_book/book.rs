@@ -173,8 +173,11 @@ impl AddressBook {
 
     /// Records that a dial of this address has succeeded, which ends its failure.
     pub fn record_success(&self, address: &Address) {
-        if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
-            candidate.failing_since = None;
+        let mut state = self.state.lock().unwrap();
+        let Some(candidate) = state.candidates.get_mut(address) else { return };
+        if candidate.failing_since.take().is_some() {
+            drop(state);
+            self.notify_change();
         }
     }
 
@@ -315,6 +318,13 @@ impl AddressBook {
         candidates.into_iter().map(|(address, _)| address.clone()).collect()
     }
 
+    /// Returns the preferred address of node `id`, if a stream to `current` should move there.
+    pub fn faster_address(&self, id: NodeId, current: &Address) -> Option<Address> {
+        let preferred = self.addresses_of(id).into_iter().next()?;
+        let candidates = &self.state.lock().unwrap().candidates;
+        candidates.get(&preferred)?.is_worth_moving_from(candidates.get(current)?).then_some(preferred)
+    }
+
     /// Whether a node has answered at this IP address, on any port.
     pub fn has_node_at(&self, address: IpAddr) -> bool {
         let state = self.state.lock().unwrap();
@@ -347,8 +357,8 @@ impl AddressBook {
         latest.map(|(identity, _)| read(identity))
     }
 
-    /// Subscribes to a counter that grows when an address is added, answers with a changed identity, or
-    /// answers faster than before.
+    /// Subscribes to a counter that grows when an address is added, works again, answers with a changed
+    /// identity, or answers faster than before.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }

@@ -21,6 +21,10 @@ const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// an old lease costs ever fewer probes.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 
+/// How many times faster another address must be before an open stream moves there. Two addresses on one link
+/// differ by less, and a cable and Wi-Fi by far more.
+const MOVE_FACTOR: u32 = 2;
+
 /// How an address came to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
@@ -115,6 +119,17 @@ impl Candidate {
             answered_at: Reverse(answer.map(|(_, at)| *at)),
             remembered_rank: self.remembered_rank,
         }
+    }
+
+    /// Whether this address works, and is so much faster than `current` that a stream should move from there.
+    /// Estimates are too rough to tell.
+    pub fn is_worth_moving_from(&self, current: &Candidate) -> bool {
+        let (Some(Speed::Measured(time)), Some(Speed::Measured(current_time))) = (self.speed, current.speed)
+        else {
+            return false;
+        };
+        let process = |candidate: &Candidate| candidate.answer.as_ref().map(|(identity, _)| identity.boot);
+        self.failing_since.is_none() && process(self) == process(current) && time * MOVE_FACTOR < current_time
     }
 
     /// Records that a node has answered here, and returns whether its identity differs from the previous answer.

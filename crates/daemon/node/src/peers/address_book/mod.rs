@@ -15,4 +15,4 @@ pub use cache::AddressCache;
 pub use candidate::{Origin, Speed};
 pub(crate) use clones::CloneSuspects;
 pub(crate) use split::{SplitClaim, SplitSuspects};
-pub use streams::PeerStreams;
+pub use streams::{PeerStreams, StreamGuard};

@@ -56,6 +56,30 @@ fn fastest_address_is_first_until_it_fails() {
 }
 
 #[test]
+fn stream_moves_only_to_a_much_faster_address_that_works() {
+    let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+    let [wifi, cable, clone] = [1, 2, 3].map(address);
+    let faster = |current| book.faster_address(NodeId(2), current);
+    answer(&book, &wifi, 50);
+    answer(&book, &cable, 25);
+    assert_eq!(faster(&wifi), None);
+    answer(&book, &cable, 24);
+    assert_eq!((faster(&wifi), faster(&cable)), (Some(cable.clone()), None));
+
+    // The stream's task waits for a change, and must learn that the cable is back.
+    book.record_failure(&cable);
+    assert_eq!(faster(&wifi), None);
+    let changes = book.changes();
+    book.record_success(&cable);
+    assert!(changes.has_changed().unwrap());
+    assert_eq!(faster(&wifi), Some(cable.clone()));
+
+    answer(&book, &clone, 1);
+    book.record_identity(&clone, Identity { boot: 2, ..identity(2, "pi2") });
+    assert_eq!(faster(&cable), None);
+}
+
+#[test]
 fn measurement_replaces_a_lucky_estimate() {
     let book = AddressBook::new(NodeId(1), FailoverConfig::default());
     let [wifi, cable] = [1, 2].map(address);
