@@ -7,14 +7,14 @@
 //! - `equal_names`: finds names that a folder lists for several entries;
 //! - `roots`: checks that the source folders are still in place;
 //! - `folder_cluster`: keeps a synced folder with its cluster;
-//! - `names`: maps keys to paths, and paths to keys;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `source`: reads keys from the cluster, or from this board alone;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
-//! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
+//! - `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear; `changes`: detects and queues them for it;
-//! - `mounts`: which disks are mounted;
 //! - `report`: the final summary; `in_flight`: the writes whose outcome it does not know yet.
+//!
+//! `names` (keys as paths), `mounts` and `eviction` come from the crate `transfer`, which backups share.
 
 mod by_age;
 mod changes;

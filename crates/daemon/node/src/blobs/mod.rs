@@ -1,6 +1,10 @@
 //! Replication of large values (blobs). An upload goes from the client to this disk and to the peers
 //! at the same time. Downloads go to clients and peers, and missing blobs are fetched in the background.
-//! [`local`] has the blobs on this disk, and involves neither the peers nor the log.
+//!
+//! - [`local`] has the blobs on this disk, and involves neither the peers nor the log;
+//! - `upload` stores a new blob: `push` sends it to one peer, and `quorum` gathers the confirmations;
+//! - `fetcher` finds the blobs that this disk lacks, and `fetch` gets them; `remote` reads a peer's copy meanwhile;
+//! - `collector` removes the blobs that nothing refers to.
 //!
 //! Every file operation runs on a blocking thread. Only a few chunks are queued between it and the network,
 //! so memory use does not grow with the size of a value.

@@ -1,7 +1,9 @@
 //! The other nodes: their identities, their addresses, and the streams to them.
 //!
 //! - `address_book` knows which node was found at which address; [`lan`] and `locate` fill it;
-//! - `dial` connects to a peer, `link` sends it Raft's messages, and [`service`] answers the peers' calls;
+//! - `dial` connects to a peer, and [`service`] answers the peers' calls;
+//! - `link` sends Raft's messages to a peer, and `listen` receives them;
+//! - `statuses` polls the other members;
 //! - [`relay`] and [`relay_stream`] carry a follower's writes to the leader;
 //! - `clones`, `split` and `firewall` detect copied cards, a second cluster, and blocked ports;
 //! - `shared_name` and `name_claim` announce the name that the boards share.
