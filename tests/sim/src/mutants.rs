@@ -117,5 +117,5 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::DisownedVotes, found_by: &[Property::OneCluster] },
     Mutant { bug: Bug::VotesBeforeAnswers, found_by: &[Property::OneCluster] },
     Mutant { bug: Bug::ClaimStays, found_by: &[Property::Liveness] },
-    Mutant { bug: Bug::Canary, found_by: &[Property::Linearizability] },
+    Mutant { bug: Bug::CanaryRead, found_by: &[Property::Linearizability] },
 ];

@@ -37,7 +37,7 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
         let mut detection = None;
         // Counts the runs that violate an unexpected property. `u64::MAX` means that the canary was missed.
         let mut otherwise = 0_u64;
-        let wants_all = mutant.bug == Bug::Canary;
+        let wants_all = mutant.bug == Bug::CanaryRead;
         runner::run_many(
             0..seeds,
             runner::threads(),

@@ -178,8 +178,8 @@ pub enum Bug {
     VotesBeforeAnswers,
     /// A claim that a member was removed never ends.
     ClaimStays,
-    /// Changes nothing. A test that reports this bug as found does not check anything.
-    Canary,
+    /// Changes nothing in Raft. The simulator falsifies its reads instead, which every run must detect.
+    CanaryRead,
 }
 
 #[cfg(feature = "planted")]

@@ -60,7 +60,7 @@ fn names_of_faults() -> Vec<String> {
     };
 
     let names = ["consensus/raft/src/planted.rs", "daemon/node/src/planted.rs"].map(names_in).concat();
-    for known in ["VoteBeforeSync", "Canary", "LocalReads", "local-reads"] {
+    for known in ["VoteBeforeSync", "CanaryRead", "LocalReads", "local-reads"] {
         assert!(names.iter().any(|name| name == known), "{known} is missed among {names:?}");
     }
     names

@@ -270,7 +270,7 @@ impl World {
 
         let found = record.map(|record| write_number(&self.model, &record));
         // The planted bug returns a value that was never written.
-        let canary = raft::planted::is_planted(raft::planted::Bug::Canary);
+        let canary = raft::planted::is_planted(raft::planted::Bug::CanaryRead);
         Ok(if canary { Some(u64::MAX) } else { found })
     }
 
