@@ -38,7 +38,7 @@ use super::response::ErrorResponse;
 /// The time limit for a whole request, including the DNS lookup.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for connecting, to all of the host's addresses together.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The head start of one address over the next, so that IPv4 gets its turn if IPv6 is broken (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 const HEAD_MAX_BYTES: usize = 32 << 10;
