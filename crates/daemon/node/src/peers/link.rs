@@ -121,8 +121,9 @@ impl Link {
         while !outbound.is_closed() {
             let addresses = self.node.book.addresses_of(self.peer);
             for address in &addresses {
-                if let Some((address, connection)) = dials.advance(&self.node, address).await {
-                    let stream = self.run_stream(&address, connection, &mut dials, &mut outbound, &mut is_up);
+                if let Some((mut address, connection)) = dials.advance(&self.node, address).await {
+                    let stream =
+                        self.run_stream(&mut address, connection, &mut dials, &mut outbound, &mut is_up);
                     match stream.await {
                         Ok(()) => return,
                         Err(StreamError::TooOld(message)) => {
@@ -159,9 +160,10 @@ impl Link {
 
     /// Opens a stream on the connection, ends the other `dials`, sets `is_up`, and sends until the stream
     /// breaks. Returns `Ok` when the engine has closed `outbound`, or else the reason for the failure.
+    /// `address` follows the stream when it moves.
     async fn run_stream(
         &self,
-        address: &Address,
+        address: &mut Address,
         connection: PeerConnection,
         dials: &mut Dials,
         outbound: &mut mpsc::Receiver<Envelope>,
@@ -182,10 +184,11 @@ impl Link {
                     return Err(result.as_ref().err().map_or("the peer closed it", |status| status.message()).into());
                 }
                 result = forward(outbound, &stream.frames, &stream.traffic) => return result.map_err(StreamError::from),
-                faster = self.open_faster_stream(&stream.address) => faster,
+                faster = self.open_faster_stream(address) => faster,
             };
 
-            log::info!(peer:% = self.peer, address:% = stream.address; "moved the stream to a faster address");
+            address.clone_from(&stream.address);
+            log::info!(peer:% = self.peer, address:%; "moved the stream to a faster address");
             self.forget_connections();
         }
     }

@@ -157,8 +157,7 @@ impl AddressBook {
     pub fn record_speed(&self, address: &Address, sample: Speed) {
         let mut state = self.state.lock().unwrap();
         let Some(candidate) = state.candidates.get_mut(address) else { return };
-        if candidate.speed.is_none_or(|best| sample < best) {
-            candidate.speed = Some(sample);
+        if candidate.record_speed(sample) {
             drop(state);
             self.notify_change();
         }
@@ -175,7 +174,7 @@ impl AddressBook {
     pub fn record_success(&self, address: &Address) {
         let mut state = self.state.lock().unwrap();
         let Some(candidate) = state.candidates.get_mut(address) else { return };
-        if candidate.failing_since.take().is_some() {
+        if candidate.record_success(Instant::now()) {
             drop(state);
             self.notify_change();
         }
@@ -188,11 +187,7 @@ impl AddressBook {
 
         let mut state = self.state.lock().unwrap();
         for candidate in state.candidates.values_mut().filter(|candidate| candidate.node() == Some(id)) {
-            candidate.is_recheck_requested = true;
-            // The speed of an old lease must not count when the current address fails too.
-            if candidate.failing_since.is_some() {
-                candidate.speed = None;
-            }
+            candidate.record_stream(Instant::now());
         }
     }
 
@@ -209,10 +204,19 @@ impl AddressBook {
     pub fn take_recheck(&self, is_being_probed: impl Fn(&Address) -> bool) -> Option<Address> {
         let mut state = self.state.lock().unwrap();
         let now = Instant::now();
+        let mut address_counts: BTreeMap<Option<NodeId>, usize> = BTreeMap::new();
+        for candidate in state.candidates.values() {
+            *address_counts.entry(candidate.node()).or_default() += 1;
+        }
+
+        let is_due = |candidate: &Candidate| {
+            let has_others = candidate.node().is_some() && address_counts[&candidate.node()] > 1;
+            candidate.is_due_for_recheck(now, has_others)
+        };
         let (address, candidate) = state
             .candidates
             .iter_mut()
-            .filter(|(address, candidate)| candidate.is_due_for_recheck(now) && !is_being_probed(address))
+            .filter(|(address, candidate)| is_due(candidate) && !is_being_probed(address))
             .min_by_key(|(_, candidate)| candidate.probed_at)?;
 
         candidate.is_recheck_requested = false;
@@ -358,7 +362,7 @@ impl AddressBook {
     }
 
     /// Subscribes to a counter that grows when an address is added, works again, answers with a changed
-    /// identity, or answers faster than before.
+    /// identity, or has a new sample that matters.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }

@@ -3,6 +3,9 @@
 //! A node often has several addresses, such as those of a cable and of Wi-Fi. The one with the fastest probe is
 //! preferred until it *fails*: a dial there ends with an error, or takes over a second. A *recheck* is a probe
 //! that measures an address, or finds out that a failed one works again.
+//!
+//! One sample says little, because boards are busiest just when they connect. So the rechecks go on, with pauses
+//! that double, and the best sample counts.
 
 use std::{
     cmp::Reverse,
@@ -17,13 +20,15 @@ use crate::convert::Identity;
 /// a member later.
 const OTHER_CLUSTER_PAUSE_MIN: Duration = Duration::from_secs(1);
 const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
-/// The shortest pause before a failed address is rechecked. The pause grows with the duration of the failure, so
-/// an old lease costs ever fewer probes.
+/// The shortest pause before an address is rechecked. The pause grows with the time since the address has failed,
+/// or since its measurement began, so an old lease and an idle cluster cost ever fewer probes.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// How many times faster another address must be before an open stream moves there. Two addresses on one link
 /// differ by less, and a cable and Wi-Fi by far more.
 const MOVE_FACTOR: u32 = 2;
+/// How often an address must have been measured before a stream leaves it.
+pub(super) const SAMPLES_MIN: u32 = 4;
 
 /// How an address came to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +80,11 @@ pub(super) struct Candidate {
     /// The address's place among those of that node in the earlier run; 0 was the preferred one.
     pub remembered_rank: usize,
     /// The best sample. The others show only that a board or its link was busy.
-    pub speed: Option<Speed>,
+    speed: Option<Speed>,
+    /// How many measurements `speed` is the best of.
+    samples: u32,
+    /// When a stream to the node last opened, or this address began to work again.
+    measuring_since: Option<Instant>,
     /// The time of the first failure since the address last worked; `None` if it has not failed since.
     pub failing_since: Option<Instant>,
     pub is_recheck_requested: bool,
@@ -93,6 +102,8 @@ impl Candidate {
             remembered: None,
             remembered_rank: 0,
             speed: None,
+            samples: 0,
+            measuring_since: None,
             failing_since: None,
             is_recheck_requested: false,
             probed_at: None,
@@ -129,14 +140,15 @@ impl Candidate {
             return false;
         };
         let process = |candidate: &Candidate| candidate.answer.as_ref().map(|(identity, _)| identity.boot);
-        self.failing_since.is_none() && process(self) == process(current) && time * MOVE_FACTOR < current_time
+        let is_much_faster = current.samples >= SAMPLES_MIN && time * MOVE_FACTOR < current_time;
+        is_much_faster && self.failing_since.is_none() && process(self) == process(current)
     }
 
     /// Records that a node has answered here, and returns whether its identity differs from the previous answer.
     pub fn record_answer(&mut self, identity: Identity, now: Instant) -> bool {
         let has_changed = self.answer.as_ref().is_none_or(|(before, _)| *before != identity);
         if self.node() != Some(identity.id) {
-            self.speed = None;
+            self.forget_speed();
         }
 
         self.answer = Some((identity, now));
@@ -157,10 +169,48 @@ impl Candidate {
         }
     }
 
-    pub fn is_due_for_recheck(&self, now: Instant) -> bool {
-        let Some(failing_since) = self.failing_since else { return self.is_recheck_requested };
-        let tried_at = self.probed_at.map_or(failing_since, |probed_at| probed_at.max(failing_since));
-        self.is_recheck_requested || now - tried_at >= (tried_at - failing_since).max(RECHECK_PAUSE_MIN)
+    /// Records a sample, and returns whether it may change which address a stream should use.
+    pub fn record_speed(&mut self, sample: Speed) -> bool {
+        let is_best = self.speed.is_none_or(|best| sample < best);
+        if is_best {
+            self.speed = Some(sample);
+        }
+        if matches!(sample, Speed::Measured(_)) {
+            self.samples += 1;
+        }
+        is_best || self.samples == SAMPLES_MIN
+    }
+
+    /// Records that a dial has succeeded, and returns whether that ends a failure.
+    pub fn record_success(&mut self, now: Instant) -> bool {
+        let was_failing = self.failing_since.take().is_some();
+        if was_failing {
+            self.measuring_since = Some(now);
+        }
+        was_failing
+    }
+
+    /// Records that a stream to this address's node has opened, here or elsewhere.
+    pub fn record_stream(&mut self, now: Instant) {
+        self.is_recheck_requested = true;
+        self.measuring_since = Some(now);
+        // The speed of an old lease must not count when the current address fails too.
+        if self.failing_since.is_some() {
+            self.forget_speed();
+        }
+    }
+
+    /// Whether it is time for a recheck. A working address is measured again only if its node `has_others`.
+    pub fn is_due_for_recheck(&self, now: Instant, has_others: bool) -> bool {
+        let since = if has_others { self.failing_since.or(self.measuring_since) } else { self.failing_since };
+        let Some(since) = since else { return self.is_recheck_requested };
+        let tried_at = self.probed_at.map_or(since, |probed_at| probed_at.max(since));
+        self.is_recheck_requested || now - tried_at >= (tried_at - since).max(RECHECK_PAUSE_MIN)
+    }
+
+    fn forget_speed(&mut self) {
+        self.speed = None;
+        self.samples = 0;
     }
 }
 
@@ -168,20 +218,39 @@ impl Candidate {
 mod tests {
     use super::*;
 
-    #[test]
-    fn failed_address_is_rechecked_ever_more_rarely() {
-        let failed_at = Instant::now();
-        let mut candidate =
-            Candidate { failing_since: Some(failed_at), ..Candidate::new(Origin::Heard, failed_at) };
-
-        let mut recheck_times = Vec::new();
-        for halves in 0..40 {
-            let now = failed_at + RECHECK_PAUSE_MIN * halves / 2;
-            if candidate.is_due_for_recheck(now) {
+    /// Returns the seconds after `start` at which the candidate is rechecked, within twenty seconds.
+    fn recheck_times(mut candidate: Candidate, start: Instant, has_others: bool) -> Vec<u64> {
+        let mut times = Vec::new();
+        for now in (0..40).map(|halves| start + Duration::from_millis(500) * halves) {
+            if candidate.is_due_for_recheck(now, has_others) {
+                candidate.is_recheck_requested = false;
                 candidate.probed_at = Some(now);
-                recheck_times.push(now - failed_at);
+                times.push((now - start).as_secs());
             }
         }
-        assert_eq!(recheck_times, [1, 2, 4, 8, 16].map(|factor| RECHECK_PAUSE_MIN * factor));
+        times
+    }
+
+    #[test]
+    fn failed_address_is_rechecked_ever_more_rarely() {
+        let start = Instant::now();
+        let failed = Candidate { failing_since: Some(start), ..Candidate::new(Origin::Heard, start) };
+        assert_eq!(recheck_times(failed, start, false), [1, 2, 4, 8, 16]);
+    }
+
+    #[test]
+    fn working_address_is_measured_again_only_beside_others() {
+        let start = Instant::now();
+        let after_stream = || {
+            let mut candidate = Candidate::new(Origin::Heard, start);
+            candidate.record_stream(start);
+            candidate
+        };
+        assert_eq!(recheck_times(after_stream(), start, true), [0, 1, 2, 4, 8, 16]);
+        assert_eq!(recheck_times(after_stream(), start, false), [0]);
+
+        let mut plugged_in = Candidate { failing_since: Some(start), ..Candidate::new(Origin::Heard, start) };
+        assert!(plugged_in.record_success(start));
+        assert_eq!(recheck_times(plugged_in, start, true), [1, 2, 4, 8, 16]);
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::convert::PROTOCOL_VERSION;
+use crate::{convert::PROTOCOL_VERSION, peers::address_book::candidate::SAMPLES_MIN};
 
 fn identity(id: u64, name: &str) -> Identity {
     Identity {
@@ -60,8 +60,8 @@ fn stream_moves_only_to_a_much_faster_address_that_works() {
     let book = AddressBook::new(NodeId(1), FailoverConfig::default());
     let [wifi, cable, clone] = [1, 2, 3].map(address);
     let faster = |current| book.faster_address(NodeId(2), current);
-    answer(&book, &wifi, 50);
-    answer(&book, &cable, 25);
+    (0..SAMPLES_MIN).for_each(|_| answer(&book, &wifi, 50));
+    (0..SAMPLES_MIN).for_each(|_| answer(&book, &cable, 25));
     assert_eq!(faster(&wifi), None);
     answer(&book, &cable, 24);
     assert_eq!((faster(&wifi), faster(&cable)), (Some(cable.clone()), None));
@@ -77,6 +77,22 @@ fn stream_moves_only_to_a_much_faster_address_that_works() {
     answer(&book, &clone, 1);
     book.record_identity(&clone, Identity { boot: 2, ..identity(2, "pi2") });
     assert_eq!(faster(&cable), None);
+}
+
+#[test]
+fn stream_leaves_an_address_only_after_several_samples() {
+    let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+    let [slow, fast] = [1, 2].map(address);
+    answer(&book, &fast, 5);
+    for _ in 1..SAMPLES_MIN {
+        answer(&book, &slow, 50);
+        assert_eq!(book.faster_address(NodeId(2), &slow), None, "its board may only have been busy");
+    }
+
+    let changes = book.changes();
+    answer(&book, &slow, 50);
+    assert!(changes.has_changed().unwrap());
+    assert_eq!(book.faster_address(NodeId(2), &slow), Some(fast));
 }
 
 #[test]
