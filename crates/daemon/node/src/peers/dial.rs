@@ -156,7 +156,7 @@ async fn dial_for_blobs(node: &Node, address: &Address, id: NodeId) -> Result<Pu
             reason: format!("node {other} answers there, not {id}"),
             is_untrusted: false,
         }),
-        _ => Ok(PushLink::new(connection.client, connection.traffic, connection.meter, id)),
+        _ => Ok(PushLink::new(connection.client, connection.traffic, connection.meter, id, address.clone())),
     }
 }
 
@@ -218,8 +218,8 @@ pub async fn leader_connection(
         return Ok(connection);
     }
 
-    let client = Box::pin(dial_known(node, leader)).await?;
-    let connection = Arc::new(LeaderConnection { leader, client, stream: Default::default() });
+    let PushLink { client, address, .. } = Box::pin(dial_link(node, leader)).await?;
+    let connection = Arc::new(LeaderConnection { leader, address, client, stream: Default::default() });
     *node.relay.leader.lock().unwrap() = Some(connection.clone());
     Ok(connection)
 }

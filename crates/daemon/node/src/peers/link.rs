@@ -189,15 +189,16 @@ impl Link {
 
             address.clone_from(&stream.address);
             log::info!(peer:% = self.peer, address:%; "moved the stream to a faster address");
-            self.forget_connections();
         }
     }
 
     /// Waits until the peer has an address that is much faster than `current`, and opens a stream there.
+    /// Meanwhile it applies the same rule to the other connections to the peer.
     async fn open_faster_stream(&self, current: &Address) -> Stream {
         let Node { book, tls, .. } = &*self.node;
         let mut changes = book.changes();
         loop {
+            self.forget_slow_connections();
             if let Some(address) = book.faster_address(self.peer, current)
                 && let Ok(connection) = record_outcome(book, &address, dial(tls, &address)).await
                 && let Ok(stream) = self.open_stream(&address, connection).await
@@ -208,11 +209,17 @@ impl Link {
         }
     }
 
-    /// Makes the next blobs and relayed writes dial the peer anew. Those on their way finish where they are.
-    fn forget_connections(&self) {
-        self.node.blobs.links.forget(self.peer);
-        if let Some(connection) = self.node.relay.connection_to(self.peer) {
-            self.node.relay.discard(&connection);
+    /// Makes the next blobs and relayed writes dial anew, if the peer has a much faster address than theirs. Those
+    /// on their way finish where they are.
+    fn forget_slow_connections(&self) {
+        let Node { book, blobs, relay, .. } = &*self.node;
+        let is_slow = |address: &Address| book.faster_address(self.peer, address).is_some();
+
+        blobs.links.forget_if(self.peer, is_slow);
+        if let Some(connection) = relay.connection_to(self.peer)
+            && is_slow(&connection.address)
+        {
+            relay.discard(&connection);
         }
     }
 

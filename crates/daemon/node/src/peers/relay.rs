@@ -11,7 +11,7 @@ use raft::{Index, NodeId};
 use replica::Stamp;
 use tokio::sync::{OnceCell, Semaphore};
 
-use super::relay_stream::RelayStream;
+use super::{address_book::Address, relay_stream::RelayStream};
 use crate::{Error, error::not_executed};
 
 /// Idle sessions kept for later writes. The state remembers 10,000, and each new one beyond that evicts
@@ -38,6 +38,7 @@ pub struct Relay {
 #[derive(Debug)]
 pub struct LeaderConnection {
     pub leader: NodeId,
+    pub address: Address,
     pub client: RaftClient<Channel>,
     /// The stream that carries the writes. The first write opens it.
     pub stream: OnceCell<RelayStream>,

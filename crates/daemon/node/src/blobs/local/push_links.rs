@@ -14,7 +14,7 @@ use proto::v1::raft_client::RaftClient;
 use raft::NodeId;
 use tokio::time::{Instant, sleep};
 
-use crate::net::traffic::Traffic;
+use crate::{net::traffic::Traffic, peers::address_book::Address};
 
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// After this time a connection is not used again, because certificates and addresses change.
@@ -31,14 +31,29 @@ pub struct PushLink {
     pub client: RaftClient<Channel>,
     pub traffic: Traffic,
     pub meter: Meter,
+    pub address: Address,
     peer: NodeId,
     opened_at: Instant,
     idle_since: Instant,
 }
 
 impl PushLink {
-    pub fn new(client: RaftClient<Channel>, traffic: Traffic, meter: Meter, peer: NodeId) -> PushLink {
-        PushLink { client, traffic, meter, peer, opened_at: Instant::now(), idle_since: Instant::now() }
+    pub fn new(
+        client: RaftClient<Channel>,
+        traffic: Traffic,
+        meter: Meter,
+        peer: NodeId,
+        address: Address,
+    ) -> PushLink {
+        PushLink {
+            client,
+            traffic,
+            meter,
+            address,
+            peer,
+            opened_at: Instant::now(),
+            idle_since: Instant::now(),
+        }
     }
 }
 
@@ -67,9 +82,14 @@ impl PushLinks {
     /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and
     /// each would cost an upload one more attempt.
     pub fn forget(&self, peer: NodeId) {
+        self.forget_if(peer, |_| true);
+    }
+
+    /// Drops the idle connections to a peer whose address `is_unwanted`.
+    pub fn forget_if(&self, peer: NodeId, is_unwanted: impl Fn(&Address) -> bool) {
         // The entry stays: with an empty map, `keep` would spawn a second `close_idle` task.
         if let Some(links) = self.idle.lock().unwrap().get_mut(&peer) {
-            links.clear();
+            links.retain(|link| !is_unwanted(&link.address));
         }
     }
 

@@ -24,9 +24,9 @@ const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// or since its measurement began, so an old lease and an idle cluster cost ever fewer probes.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// How many times faster another address must be before an open stream moves there. Two addresses on one link
-/// differ by less, and a cable and Wi-Fi by far more.
-const MOVE_FACTOR: u32 = 2;
+/// How many times faster another address must be before a connection moves there. The best samples of two
+/// addresses on one link differ by less, and those of a cable and Wi-Fi by more.
+const MOVE_FACTOR: f64 = 1.5;
 /// How often an address must have been measured before a stream leaves it.
 pub(super) const SAMPLES_MIN: u32 = 4;
 
@@ -83,7 +83,7 @@ pub(super) struct Candidate {
     speed: Option<Speed>,
     /// How many measurements `speed` is the best of.
     samples: u32,
-    /// When a stream to the node last opened, or this address began to work again.
+    /// When this address first answered, began to work again, or a stream to its node opened; the latest of these.
     measuring_since: Option<Instant>,
     /// The time of the first failure since the address last worked; `None` if it has not failed since.
     pub failing_since: Option<Instant>,
@@ -140,7 +140,7 @@ impl Candidate {
             return false;
         };
         let process = |candidate: &Candidate| candidate.answer.as_ref().map(|(identity, _)| identity.boot);
-        let is_much_faster = current.samples >= SAMPLES_MIN && time * MOVE_FACTOR < current_time;
+        let is_much_faster = current.samples >= SAMPLES_MIN && time.mul_f64(MOVE_FACTOR) < current_time;
         is_much_faster && self.failing_since.is_none() && process(self) == process(current)
     }
 
@@ -152,6 +152,7 @@ impl Candidate {
         }
 
         self.answer = Some((identity, now));
+        self.measuring_since.get_or_insert(now);
         self.remembered = None;
         self.failing_since = None;
         self.pause = Duration::ZERO;
@@ -178,7 +179,7 @@ impl Candidate {
         if matches!(sample, Speed::Measured(_)) {
             self.samples += 1;
         }
-        is_best || self.samples == SAMPLES_MIN
+        is_best || self.samples >= SAMPLES_MIN
     }
 
     /// Records that a dial has succeeded, and returns whether that ends a failure.

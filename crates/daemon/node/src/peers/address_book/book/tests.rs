@@ -61,9 +61,9 @@ fn stream_moves_only_to_a_much_faster_address_that_works() {
     let [wifi, cable, clone] = [1, 2, 3].map(address);
     let faster = |current| book.faster_address(NodeId(2), current);
     (0..SAMPLES_MIN).for_each(|_| answer(&book, &wifi, 50));
-    (0..SAMPLES_MIN).for_each(|_| answer(&book, &cable, 25));
+    (0..SAMPLES_MIN).for_each(|_| answer(&book, &cable, 34));
     assert_eq!(faster(&wifi), None);
-    answer(&book, &cable, 24);
+    answer(&book, &cable, 33);
     assert_eq!((faster(&wifi), faster(&cable)), (Some(cable.clone()), None));
 
     // The stream's task waits for a change, and must learn that the cable is back.
