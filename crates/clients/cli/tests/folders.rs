@@ -430,7 +430,7 @@ fn local_paths_are_no_keys() {
         (["cp", "a/1", "."], "rusty-kv download a/1 .\n"),
         (["mv", "a/", ".."], "rusty-kv download a/ .. && rusty-kv delete --prefix=a/"),
         (["cp", "./photo.jpg", "a/"], "rusty-kv upload ./photo.jpg --to a/"),
-        (["cp", "../x", "b"], "rusty-kv upload b ../x"),
+        (["cp", "../no-such-file", "b"], "rusty-kv upload b ../no-such-file"),
     ] {
         let (_, stderr) = run(&user, &node, &words, 2);
         assert!(stderr.contains(line), "{stderr}");
