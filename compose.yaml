@@ -8,7 +8,7 @@
 # there. Do not publish that port. The published HTTP ports need an access key.
 
 x-container: &container
-  image: ${RUSTY_KV_IMAGE:-rusty-kv:0.10.0}
+  image: ${RUSTY_KV_IMAGE:-rusty-kv:0.11.0}
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

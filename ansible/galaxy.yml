@@ -1,7 +1,7 @@
 ---
 namespace: rusty_kv
 name: cluster
-version: 0.10.0
+version: 0.11.0
 readme: README.md
 authors:
   - The rusty-kv authors

@@ -5,7 +5,7 @@
 
 #![expect(dead_code, reason = "compiling the program is the test")]
 
-mod v0_10_0;
+mod v0_11_0;
 
 /// Stands for a value that a user's program has.
 fn any<T>() -> T {

@@ -1,4 +1,4 @@
-//! Uses the documented items of 0.10.0. Frozen: change the library, not this file.
+//! Uses the documented items of 0.11.0. Frozen: change the library, not this file.
 
 use std::fmt::{Debug, Display};
 use std::fs::File;
