@@ -5,7 +5,7 @@
 //! that measures an address, or finds out that a failed one works again.
 //!
 //! One sample says little, because boards are busiest just when they connect. So the rechecks go on, with pauses
-//! that double, and the best sample counts.
+//! that double up to five minutes, and the best sample counts.
 
 use std::{
     cmp::Reverse,
@@ -23,6 +23,8 @@ const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The shortest pause before an address is rechecked. The pause grows with the time since the address has failed,
 /// or since its measurement began, so an old lease and an idle cluster cost ever fewer probes.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The longest pause. Without mDNS, only a recheck finds a cable that is plugged in again after days.
+const RECHECK_PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// How many times faster another address must be before a connection moves there. The best samples of two
 /// addresses on one link differ by less, and those of a cable and Wi-Fi by more.
@@ -153,8 +155,8 @@ impl Candidate {
 
         self.answer = Some((identity, now));
         self.measuring_since.get_or_insert(now);
+        self.record_success(now);
         self.remembered = None;
-        self.failing_since = None;
         self.pause = Duration::ZERO;
         has_changed
     }
@@ -182,7 +184,7 @@ impl Candidate {
         is_best || self.samples >= SAMPLES_MIN
     }
 
-    /// Records that a dial has succeeded, and returns whether that ends a failure.
+    /// Records that the address works, and returns whether that ends a failure.
     pub fn record_success(&mut self, now: Instant) -> bool {
         let was_failing = self.failing_since.take().is_some();
         if was_failing {
@@ -206,7 +208,8 @@ impl Candidate {
         let since = if has_others { self.failing_since.or(self.measuring_since) } else { self.failing_since };
         let Some(since) = since else { return self.is_recheck_requested };
         let tried_at = self.probed_at.map_or(since, |probed_at| probed_at.max(since));
-        self.is_recheck_requested || now - tried_at >= (tried_at - since).max(RECHECK_PAUSE_MIN)
+        let pause = (tried_at - since).clamp(RECHECK_PAUSE_MIN, RECHECK_PAUSE_MAX);
+        self.is_recheck_requested || now - tried_at >= pause
     }
 
     fn forget_speed(&mut self) {
@@ -237,6 +240,21 @@ mod tests {
         let start = Instant::now();
         let failed = Candidate { failing_since: Some(start), ..Candidate::new(Origin::Heard, start) };
         assert_eq!(recheck_times(failed, start, false), [1, 2, 4, 8, 16]);
+    }
+
+    #[test]
+    fn address_that_has_failed_for_a_day_is_still_rechecked() {
+        let start = Instant::now();
+        let probed_at = start + Duration::from_hours(24);
+        let failed = Candidate {
+            failing_since: Some(start),
+            probed_at: Some(probed_at),
+            ..Candidate::new(Origin::Heard, start)
+        };
+
+        let due_at = probed_at + RECHECK_PAUSE_MAX;
+        assert!(!failed.is_due_for_recheck(due_at - Duration::from_secs(1), true));
+        assert!(failed.is_due_for_recheck(due_at, true));
     }
 
     #[test]
