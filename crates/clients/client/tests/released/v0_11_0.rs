@@ -197,6 +197,7 @@ fn client() {
     let _: Result<(), Error> = wait(any::<&Client>().set_settings(any::<v1::SetSettingsRequest>()));
     let _: Result<Option<Duration>, Error> = wait(any::<&Client>().time_to_live(any::<&[u8]>()));
     let _: Client = any::<Client>().for_transfer();
+    let _: Result<Vec<v1::Lock>, Error> = wait(any::<&Client>().list_locks());
 }
 
 fn cluster_id() {
@@ -411,6 +412,7 @@ fn logins() {
     let _: Result<PathBuf, Error> = any::<&Logins>().store(any::<&Login>());
     let _: Result<Vec<Login>, Error> = any::<&Logins>().matching(any::<Option<&str>>());
     let _: Result<PathBuf, Error> = any::<&Logins>().remove(any::<&Login>());
+    let _: Result<File, Error> = any::<&Logins>().prepare();
 }
 
 fn lost_view() {
