@@ -23,6 +23,8 @@ const SPREAD_TIME: Duration = Duration::from_secs(1);
 fn spoofed_announcements_are_harmless() {
     // Three voters, a node that wants to join, a node that creates its own cluster, and the attacker.
     on_lan(6, async |lan| {
+        // A board with two addresses is measured now and then, which would look like a search.
+        lan.boards.iter().for_each(|board| board.disable_ipv6());
         let mut cluster = Cluster::on_lan("lan-names", &lan.boards[..VOTERS]);
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
