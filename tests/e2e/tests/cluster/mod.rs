@@ -35,3 +35,4 @@ mod slow_sync;
 mod snapshots;
 mod systemd;
 mod uploads;
+mod without_mdns;

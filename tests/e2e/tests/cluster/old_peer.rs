@@ -98,7 +98,7 @@ impl Raft for OldNode {
     type RenewStateStream = Stream<v1::RenewStateResponse>;
 
     async fn identify(&self, _: Request<v1::IdentifyRequest>) -> Reply<v1::IdentifyResponse> {
-        Ok(Response::new(v1::IdentifyResponse { me: Some(self.identity.clone()) }))
+        Ok(Response::new(v1::IdentifyResponse { me: Some(self.identity.clone()), ..Default::default() }))
     }
 
     async fn converse(&self, request: Request<Streaming<v1::PeerFrame>>) -> Reply<Self::ConverseStream> {

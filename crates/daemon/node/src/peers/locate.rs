@@ -8,6 +8,9 @@
 //! A search probes every known address within a bounded time, whoever answered there last. The last answer
 //! only decides how often; see the address book. While all members are in contact, none of them searches.
 //!
+//! A member that answers also names the addresses of those that it reaches, and the search goes on there. So two
+//! members find each other without mDNS if both reach a third, as when they have joined at the same time.
+//!
 //! A member also makes the *rechecks* that the address book asks for. It starts one in each round, so that they
 //! do not slow each other down, and their durations show which address is the fastest.
 
@@ -31,7 +34,7 @@ use super::{
 use crate::{
     Node,
     convert::Identity,
-    peers::address_book::{Address, Speed},
+    peers::address_book::{Address, Origin, Speed},
 };
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
@@ -42,8 +45,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Up to this many probes at a time wait for a slow link; further ones get `PROBE_TIMEOUT`. Each holds several
 /// sockets, and anybody can announce addresses.
 const PATIENT_PROBES_MAX: usize = 8;
-/// Maximum number of addresses probed to identify one node.
+/// Maximum number of addresses of one node that are probed to identify it, or named to another node.
 const ADDRESSES_MAX: usize = 4;
+/// Maximum number of addresses that are taken from one answer; further ones are ignored.
+const NAMED_ADDRESSES_MAX: usize = 64;
 /// The padding of a recheck's request. Without it, a slow link adds less to a probe than a busy processor does.
 const PADDING_BYTES: usize = 8 << 10;
 /// A member that is silent for this long is searched for.
@@ -102,6 +107,16 @@ pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -
     None
 }
 
+/// Returns the preferred addresses of the members that this node reaches, except those of the `caller`.
+pub(super) fn reached_addresses(node: &Node, caller: Option<NodeId>) -> Vec<String> {
+    let Some(member) = node.member() else { return Vec::new() };
+    let status = member.engine.status();
+
+    let reached = status.membership.members().filter(|id| Some(*id) != caller && node.book.is_reached(*id));
+    let addresses = reached.flat_map(|id| node.book.addresses_of(id).into_iter().take(ADDRESSES_MAX));
+    addresses.map(|address| address.to_string()).collect()
+}
+
 /// Returns the identity of the node at an address; `None` if none answers in time, or it belongs to another
 /// cluster.
 pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
@@ -139,7 +154,8 @@ async fn probe_and_record(node: Arc<Node>, address: Address, purpose: Purpose, l
     address
 }
 
-/// Calls `Identify` at an address. If a proven peer responds that this node was removed, records that claim.
+/// Calls `Identify` at an address. If a proven peer responds that this node was removed, records that claim. A
+/// member's search adds the addresses that the answer names to the address book.
 async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -> ProbeResult {
     let dialled_at = Instant::now();
     let connection = record_outcome(&node.book, address, dial(&node.tls, address)).await;
@@ -157,9 +173,7 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
     let sent_at = Instant::now();
     let answer = match client.identify(wire::IdentifyRequest { me: Some(me), padding: padding.into() }).await
     {
-        Ok(answer) => {
-            answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
-        }
+        Ok(answer) => answer.into_inner(),
         // A node that belongs to no cluster connects without TLS, and a closed cluster refuses that.
         Err(_) if proven_id.is_none() && node.member().is_none() => return ProbeResult::Untrusted,
         Err(refusal) => {
@@ -179,7 +193,8 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
     };
 
     // An identity that contradicts the certificate counts as no answer.
-    match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
+    let identity = answer.me.and_then(|identity| crate::convert::identity_from_wire(identity).ok());
+    match identity.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
         Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
             suspect_split(node, address.clone(), &identity, proven_id.is_some());
             // A recovered node does not know the members that joined while it lagged. Its address is kept, so
@@ -192,7 +207,15 @@ async fn exchange_identities(node: &Node, address: &Address, purpose: Purpose) -
             }
             ProbeResult::Untrusted
         }
-        Some(identity) => ProbeResult::Node(identity, speed),
+        Some(identity) => {
+            if matches!(purpose, Purpose::Search) && node.member().is_some() {
+                let named = answer.member_addresses.iter().take(NAMED_ADDRESSES_MAX);
+                for peer in named.filter_map(|text| text.parse::<discovery::Peer>().ok()) {
+                    node.book.suggest(Address::from(&peer), Origin::Heard);
+                }
+            }
+            ProbeResult::Node(identity, speed)
+        }
         None => ProbeResult::NoAnswer,
     }
 }

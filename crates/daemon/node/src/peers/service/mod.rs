@@ -35,7 +35,9 @@ use crate::{
     },
     peers::{
         address_book::{Address, Origin},
-        listen, suspect_split,
+        listen,
+        locate::reached_addresses,
+        suspect_split,
     },
     repair::{
         snapshots,
@@ -199,7 +201,9 @@ impl raft_server::Raft for RaftService {
             _ => self.check_caller(&caller, self.node.id)?,
         }
 
-        if let Some(identity) = identity.map_err(malformed)? {
+        let identity = identity.map_err(malformed)?;
+        let member_addresses = reached_addresses(&self.node, identity.as_ref().map(|caller| caller.id));
+        if let Some(identity) = identity {
             self.check_caller(&caller, identity.id)?;
             // A clone may have heard this node's announcement, while this node has missed the clone's.
             if let Some(remote) = remote
@@ -217,6 +221,7 @@ impl raft_server::Raft for RaftService {
 
         Ok(Response::new(wire::IdentifyResponse {
             me: Some(crate::convert::identity_to_wire(&self.node.identity())),
+            member_addresses,
         }))
     }
 
