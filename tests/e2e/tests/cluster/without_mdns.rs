@@ -9,6 +9,12 @@ const LIMIT_S: u64 = 30;
 #[ignore = "end-to-end"]
 async fn two_boards_with_new_addresses_outlive_the_third() {
     let mut cluster = Cluster::closed_of_three("without-mdns-moved").await;
+    for node in &cluster.nodes[1..] {
+        let saved = async || std::fs::read_to_string(node.data_dir().join("peers.toml")).unwrap_or_default();
+        let first = cluster.nodes[0].address();
+        eventually(LIMIT_S, "the first node's address is saved", saved, |text| text.contains(&first)).await;
+    }
+
     cluster.set("RUSTY_KV_NETWORK_MDNS", "false");
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     [cluster.nodes[1].port, cluster.nodes[2].port] = free_ports();
@@ -21,8 +27,10 @@ async fn two_boards_with_new_addresses_outlive_the_third() {
 #[ignore = "end-to-end"]
 async fn two_boards_that_join_at_once_outlive_the_first() {
     let mut cluster = Cluster::new("without-mdns-join", 3, Discovery::Mdns);
+    // The nodes form no cluster by themselves.
+    let args = ["--cluster", cluster.name()].map(String::from);
     for node in &mut cluster.nodes {
-        node.args.truncate(["--cluster", "NAME"].len());
+        node.args = args.to_vec();
     }
     cluster.set("RUSTY_KV_NETWORK_MDNS", "false");
     cluster.start();
