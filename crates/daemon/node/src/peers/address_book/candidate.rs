@@ -21,7 +21,7 @@ use crate::convert::Identity;
 const OTHER_CLUSTER_PAUSE_MIN: Duration = Duration::from_secs(1);
 const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The shortest pause before an address is rechecked. The pause grows with the time since the address has failed,
-/// or since its measurement began, so an old lease and an idle cluster cost ever fewer probes.
+/// or since its measurement began, so an old lease and an idle cluster cost few probes.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest pause. Without mDNS, only a recheck finds a cable that is plugged in again after days.
 const RECHECK_PAUSE_MAX: Duration = Duration::from_mins(5);
