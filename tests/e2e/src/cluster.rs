@@ -246,7 +246,7 @@ impl Cluster {
     }
 
     /// Waits until the node accepts connections on its Unix socket.
-    async fn wait_until_up(&self, index: usize) {
+    pub async fn wait_until_up(&self, index: usize) {
         let node = &self.nodes[index];
         // The socket file of an earlier run may still exist, but accepts no connection.
         let answers = async || std::os::unix::net::UnixStream::connect(node.socket()).is_ok();

@@ -9,6 +9,7 @@ mod catch_up;
 mod closed;
 mod compatibility;
 mod data_loss;
+mod fake_peer;
 mod grpc_errors;
 mod grpc_templates;
 mod gzip;

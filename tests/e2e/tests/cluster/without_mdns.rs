@@ -1,9 +1,15 @@
 //! Members that do not know each other's address, in a network without mDNS. They learn it from a third, so that
 //! they can go on without that one.
 
+use std::net::TcpListener;
+
 use e2e::{Cluster, Discovery, eventually, free_ports, token_in};
 
+use super::fake_peer::FakePeer;
+
 const LIMIT_S: u64 = 30;
+/// The number of addresses that a node takes from one answer.
+const NAMED_ADDRESSES_MAX: usize = 64;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
@@ -37,9 +43,8 @@ async fn two_boards_that_join_at_once_outlive_the_first() {
 
     let token = token_in(&run_on(&cluster, 0, &["cluster", "create"]).await);
     let join = ["cluster", "join", &token, "--addr", &cluster.nodes[0].address()];
-    for node in &cluster.nodes[1..] {
-        eventually(LIMIT_S, "the node is up", async || node.socket().exists(), |is_up| *is_up).await;
-    }
+    cluster.wait_until_up(1).await;
+    cluster.wait_until_up(2).await;
     let outputs = std::thread::scope(|scope| {
         let joins =
             [1, 2].map(|index| &cluster.nodes[index]).map(|node| scope.spawn(|| node.local_cli(&join)));
@@ -51,6 +56,32 @@ async fn two_boards_that_join_at_once_outlive_the_first() {
     }
 
     outlive_the_first(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn addresses_beyond_the_limit_of_an_answer_are_ignored() {
+    let mut cluster = Cluster::of_three("without-mdns-limit").await;
+    let leader = cluster.settled().await;
+    let follower = cluster.followers(leader)[0];
+
+    let listeners: [_; NAMED_ADDRESSES_MAX + 1] = std::array::from_fn(|_| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        listener
+    });
+    let mut peer = FakePeer::instead_of(&mut cluster, follower).await;
+    peer.member_addresses = listeners.iter().map(|named| named.local_addr().unwrap().to_string()).collect();
+    let _serving = peer.serve(&cluster.nodes[follower].address());
+
+    // The stand-in is silent, so the search goes on. By its second round, the first has reached every address.
+    let (beyond, within) = listeners.split_last().unwrap();
+    for listener in within.iter().chain(within) {
+        let is_probed = async || listener.accept().is_ok();
+        eventually(LIMIT_S, "a named address is probed", is_probed, |is_probed| *is_probed).await;
+    }
+    assert!(beyond.accept().is_err());
+    cluster.assert_no_panics();
 }
 
 /// Waits until the second and the third node have found each other, kills the first, and writes.
