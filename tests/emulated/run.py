@@ -8,7 +8,7 @@ The parts:
   while its holder stops; thumbnails; a backup by its unit.
 - `power`: all boards lose power under uploads; one loses it while `apt upgrade` unpacks, another while it configures.
 - `turns`: each board loses power in turn, under uploads.
-- `pi3`: one board with the Pi 3's chip and SD controller stores pictures, and loses power.
+- `pi3`: one board with the Pi 3's chip and SD controller stores pictures, also from Python, and loses power.
 
 Every board must then return every acknowledged file, and no unit may have been killed for memory or by its system
 call filter.
@@ -41,6 +41,17 @@ shared_address = "{SHARED}"
 TIMING = b"[timing]\nheartbeat_ms = 500\nelection_min_ms = 5000\nelection_max_ms = 10000\n"
 # Five times the unit's watchdog. It counts from exec, and can expire while an emulated board is busy booting.
 ADDRESS_WATCHDOG = b"[Service]\nWatchdogSec=50\n"
+# Stores a small and a large value. It gets a token as its argument, and the large value on standard input.
+PYTHON_PROGRAM = b"""\
+import sys
+
+import rusty_kv
+
+kv = rusty_kv.connect(token=sys.argv[1], timeout=120)
+kv.set("python/small", "21.5")
+kv.upload("python/large", sys.stdin.buffer.read())
+sys.stdout.buffer.write(kv.get("python/small") + kv.get("python/large"))
+"""
 
 
 def commands(page, heading):
@@ -56,6 +67,7 @@ class Site:
     def __init__(self, models, images, packages, client):
         self.packages = sorted(path for path in packages.glob("rusty-kv*_arm64.deb") if "dbgsym" not in path.name)
         assert len(self.packages) == 2, f"{packages} has {self.packages}"
+        (self.python_package,) = packages.glob("python3-rusty-kv_*_arm64.deb")
         self.dir = images / f"cards-{len(models)}"
         self.boards = [Board(number, model, images, self.dir) for number, model in enumerate(models, 1)]
         self.client = client
@@ -312,13 +324,26 @@ def one_board_stores_pictures(site):
     site.check_uploads()
 
 
+def python_module_stores_values(site):
+    """The module is installed as the manual says, and finds the node by itself. Later steps check its values again."""
+    board, large = site.boards[0], os.urandom(300_000)
+    board.write(site.python_package.name, site.python_package.read_bytes())
+    board.run(next(line for line in commands("docs/python.md", "Install") if line.startswith("sudo apt install")))
+
+    token = re.search(r"rkv1\.\S+", board.run("sudo rusty-kv --timeout 5m token new --client").text)[0]
+    board.write("program.py", PYTHON_PROGRAM)
+    assert board.run(f"python3 program.py {token}", stdin=large).stdout == b"21.5" + large
+    site.acknowledged |= {"/python/small": b"21.5", "/python/large": large}
+
+
 THREE = ["a53", "pi5", "pi5"]
 PARTS = {
     "cluster": (THREE, [flash_and_install, readme_works, make_logins, camera_follows_the_shared_address,
                         each_board_makes_a_thumbnail, nightly_backup_works, no_unit_was_killed, keep_cards]),
     "power": (THREE, [set_up_cluster, all_boards_lose_power, power_is_cut_during_apt_upgrade, no_unit_was_killed, keep_cards]),
     "turns": (THREE, [set_up_cluster, each_board_loses_power, no_unit_was_killed]),
-    "pi3": (["pi3"], [flash_and_install, one_board_stores_pictures, each_board_makes_a_thumbnail, all_boards_lose_power, no_unit_was_killed]),
+    "pi3": (["pi3"], [flash_and_install, one_board_stores_pictures, each_board_makes_a_thumbnail,
+                      python_module_stores_values, all_boards_lose_power, no_unit_was_killed]),
 }  # fmt: skip
 
 
