@@ -86,7 +86,7 @@ const OPTIONAL: [(&str, &[&str]); 6] = [
 ];
 /// Functions that may contain such instructions, because they are called only if the processor supports them.
 /// Each is identified by a part of its name.
-const CALLED_WHERE_KNOWN: [(&str, &str); 12] = [
+const CALLED_WHERE_KNOWN: [(&str, &str); 13] = [
     // ring chooses between these functions and others without such instructions.
     ("AES", "_aes_hw_"),
     ("AES", "_aes_gcm_"),
@@ -99,6 +99,7 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 12] = [
     ("CRC", "crc_fast"),
     ("SHA", "crc_fast"),
     ("SHA", "aarch64_sha2"),
+    ("SHA", "sha51212aarch64_sha3"),
     // crates/dev/xtask/compiler/crc32c.cc
     ("CRC", "ExtendWithInstruction"),
     // Both compilers call functions for atomic operations that first check the processor.
