@@ -41,16 +41,17 @@ shared_address = "{SHARED}"
 TIMING = b"[timing]\nheartbeat_ms = 500\nelection_min_ms = 5000\nelection_max_ms = 10000\n"
 # Five times the unit's watchdog. It counts from exec, and can expire while an emulated board is busy booting.
 ADDRESS_WATCHDOG = b"[Service]\nWatchdogSec=50\n"
-# Stores a small and a large value. It gets a token as its argument, and the large value on standard input.
+# Stores a small and a large value. It gets a token and a prefix as arguments, and the large value on standard input.
 PYTHON_PROGRAM = b"""\
 import sys
 
 import rusty_kv
 
-kv = rusty_kv.connect(token=sys.argv[1], timeout=120)
-kv.set("python/small", "21.5")
-kv.upload("python/large", sys.stdin.buffer.read())
-sys.stdout.buffer.write(kv.get("python/small") + kv.get("python/large"))
+token, prefix = sys.argv[1:]
+kv = rusty_kv.connect(token=token, timeout=120)
+kv.set(prefix + "small", "21.5")
+kv.upload(prefix + "large", sys.stdin.buffer.read())
+sys.stdout.buffer.write(kv.get(prefix + "small") + kv.get(prefix + "large"))
 """
 
 
@@ -331,9 +332,11 @@ def python_module_stores_values(site):
     board.run(next(line for line in commands("docs/python.md", "Install") if line.startswith("sudo apt install")))
 
     token = re.search(r"rkv1\.\S+", board.run("sudo rusty-kv --timeout 5m token new --client").text)[0]
+    # Only keys in a bucket can be read by HTTP.
+    prefix = site.logins()["camera"]["prefix"]
     board.write("program.py", PYTHON_PROGRAM)
-    assert board.run(f"python3 program.py {token}", stdin=large).stdout == b"21.5" + large
-    site.acknowledged |= {"/python/small": b"21.5", "/python/large": large}
+    assert board.run(f"python3 program.py {token} {prefix}", stdin=large).stdout == b"21.5" + large
+    site.acknowledged |= {f"/{prefix}small": b"21.5", f"/{prefix}large": large}
 
 
 THREE = ["a53", "pi5", "pi5"]
