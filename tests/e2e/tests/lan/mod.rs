@@ -4,6 +4,7 @@
 mod addresses;
 mod avahi;
 mod busy_status;
+mod client_isolation;
 mod clones;
 mod credentials;
 mod dropped_ipv6;

@@ -15,6 +15,7 @@
 
 mod features;
 mod levels;
+mod links;
 mod lost;
 mod member;
 mod members;

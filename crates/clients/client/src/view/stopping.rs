@@ -6,6 +6,7 @@
 //! - A leader answers. Every other voter answers, has been heard by the leader recently, is not suspect,
 //!   raises no alarm, has free disk space, has a disk that finishes its writes, and holds nearly all
 //!   committed entries.
+//! - The other voters reach each other.
 //! - All of them know the same membership, and no membership change is in progress or waits for a learner.
 //! - The other voters form a quorum: among both the old and the new voters, if these are being changed.
 //!
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::StatusResponse;
 use rules::floor;
 
+use crate::view::links::broken_links;
 use crate::view::verdict::{halves, quorum};
 use crate::view::{ClusterView, MemberView, Standing, features};
 
@@ -54,6 +56,8 @@ impl ClusterView {
             let leader = &leader.label;
             format!("{voter} knows another membership than the leader {leader}")
         }));
+        let links = broken_links(&self.members, leader).into_iter();
+        why.extend(links.filter(|link| !link.node_ids.contains(&node_id)).map(|link| link.text));
 
         for half in halves(&self.members) {
             let remaining = half.iter().filter(|voter| voter.node_id != node_id).count();

@@ -76,6 +76,65 @@ fn one_of_five_lost_power_just_now() {
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 1, why: vec!["pi5 does not answer".into()] });
 }
 
+const CUT_OFF: &str = "pi2 and pi3 do not reach each other, as with a Wi-Fi's client isolation";
+
+/// The view of three voters under pi1, in which pi2 and pi3 report these times since their last contact with
+/// each other.
+fn with_follower_contact(last_contact_ms: [Option<u64>; 2], uptime_s: u64) -> ClusterView {
+    let mut statuses: Vec<_> = (1..=3).map(|n| node(n, 3, 1)).collect();
+    [statuses[1].members[2].last_contact_ms, statuses[2].members[1].last_contact_ms] = last_contact_ms;
+    for status in &mut statuses {
+        status.health.get_or_insert_default().uptime_s = uptime_s;
+    }
+    ClusterView::of(&survey(statuses))
+}
+
+#[test]
+fn followers_that_are_cut_off_from_each_other_are_no_cover_for_the_leader() {
+    for (contact, uptime_s) in [([Some(10_000); 2], 600), ([None; 2], 10)] {
+        let view = with_follower_contact(contact, uptime_s);
+        assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec![CUT_OFF.into()] });
+        assert_eq!([1, 2, 3].map(|id| view.why_not_stop(id)), [vec![CUT_OFF], vec![], vec![]]);
+    }
+}
+
+#[test]
+fn followers_get_time_to_connect_and_one_direction_is_enough() {
+    for (contact, uptime_s) in [([Some(9_999); 2], 600), ([None; 2], 9), ([Some(60_000), Some(2_000)], 600)] {
+        let view = with_follower_contact(contact, uptime_s);
+        assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
+        assert_eq!(view.why_not_stop(1), [""; 0]);
+    }
+}
+
+/// For every set of broken links among four followers, any `can_lose` voters may fail, and one of the rest still
+/// reaches a quorum.
+#[test]
+fn can_lose_holds_whichever_links_between_followers_are_broken() {
+    const LINKS: [[u64; 2]; 6] = [[2, 3], [2, 4], [2, 5], [3, 4], [3, 5], [4, 5]];
+    for broken_bits in 0..1 << LINKS.len() {
+        let broken: Vec<_> =
+            (0..LINKS.len()).filter(|i| broken_bits >> i & 1 == 1).map(|i| LINKS[i]).collect();
+        let is_broken = |a: u64, b: u64| broken.contains(&[a.min(b), a.max(b)]);
+        let report = |n| {
+            let mut status = node(n, 5, 1);
+            (1..=5).filter(|other| is_broken(n, *other)).for_each(|other| lose_contact(&mut status, other));
+            status
+        };
+
+        let can_lose = match ClusterView::of(&survey((1..=5).map(report).collect())).verdict {
+            Verdict::Healthy { can_lose } if broken.is_empty() => can_lose,
+            Verdict::Degraded { can_lose, why } if why.len() == broken.len() => can_lose,
+            other => panic!("{broken:?}: {other:?}"),
+        };
+        for failed_bits in (0..1u32 << 5).filter(|bits| bits.count_ones() as usize <= can_lose) {
+            let up = || (1..=5).filter(|id| failed_bits >> (id - 1) & 1 == 0);
+            let can_lead = |id| up().filter(|other| !is_broken(id, *other)).count() >= quorum(5);
+            assert!(up().any(can_lead), "{broken:?}, failed {failed_bits:05b}");
+        }
+    }
+}
+
 #[test]
 fn only_one_of_three_is_left() {
     let mut last = node(1, 3, 0);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use rules::health::{Condition, Effect};
 
+use crate::view::links::broken_links;
 use crate::view::{MemberView, Standing, features};
 
 /// The state of the whole cluster. `can_lose` is how many more voters may fail without the loss of the
@@ -72,6 +73,12 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     faults.extend(faults_where(Condition::BoardDown, &voters, |voter| unheard(voter, leader)));
     faults.extend(faults_where(Condition::MemberBehind, &voters, |voter| lagging(voter, leader)));
     faults.extend(low_space(&voters, leader));
+    // A quorum can use either of two voters that are cut off from each other, so only one of them is discounted.
+    faults.extend(broken_links(members, leader).into_iter().map(|link| HealthFault {
+        condition: Condition::BoardDown,
+        node_ids: vec![link.node_ids[1]],
+        text: link.text,
+    }));
 
     let spare = halves.iter().map(|half| {
         let reliable = half.iter().filter(|voter| !faults.iter().any(|fault| fault.disables(voter)));
