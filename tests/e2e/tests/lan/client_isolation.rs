@@ -20,7 +20,10 @@ fn leader_must_not_stop_until_the_followers_reach_each_other() {
         lan.cut(followers[1], followers[0]);
         eventually(LIMIT_S, "can-stop objects", can_stop, |text| text.contains(CUT_OFF)).await;
         let status = output_text(&run(&["status"]));
-        assert!(status.contains("degraded (can lose 0)") && status.contains(CUT_OFF), "{status}");
+        assert!(
+            status.contains("degraded (serving; can lose 0 more)") && status.contains(CUT_OFF),
+            "{status}"
+        );
         assert!(!run(&["--timeout", "1s", "wait", "--healthy"]).status.success());
         assert!(run(&["set", "key", "value"]).status.success());
 
