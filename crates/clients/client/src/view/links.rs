@@ -1,12 +1,13 @@
 //! Finds followers that reach the leader but not each other, as behind a Wi-Fi's client isolation.
 //!
 //! Such a cluster serves, and the leader sees nothing wrong. But the two cannot vote for each other, so it may stop
-//! with the leader. Followers keep a stream open to each other, and report it as contact.
+//! with the leader. Each follower keeps a stream open to the other, and reports it as contact. A stream carries
+//! messages in one direction, so a vote needs both.
 
 use crate::view::MemberView;
 
-/// Two followers are cut off from each other once neither has had contact with the other for this long. A board
-/// that has just started needs a moment to connect.
+/// Two followers are cut off from each other if one of them has no stream to the other, and has not heard from it for
+/// this long. A board that has just started needs a moment to connect.
 const CUT_OFF_AFTER_MS: u64 = 10_000;
 
 /// Two voters that are cut off from each other.
@@ -20,17 +21,18 @@ pub struct BrokenLink {
 /// Returns the broken links between voters. A follower that does not answer, or that the leader does not hear, is
 /// left out, because that is a fault of its own.
 pub fn broken_links(members: &[MemberView], leader: &MemberView) -> Vec<BrokenLink> {
-    let is_follower =
-        |member: &&MemberView| member.voter && member.node_id != leader.node_id && member.heard_lately();
+    let is_follower = |member: &&MemberView| {
+        member.voter && member.node_id != leader.node_id && member.status.is_some() && member.heard_lately()
+    };
     let followers = || members.iter().filter(is_follower);
 
     let pairs = followers().flat_map(|one| followers().map(move |other| (one, other)));
     pairs
-        .filter(|(one, other)| one.node_id < other.node_id && has_lost(one, other) && has_lost(other, one))
+        .filter(|(one, other)| one.node_id < other.node_id && (has_lost(one, other) || has_lost(other, one)))
         .map(|(one, other)| BrokenLink {
             node_ids: [one.node_id, other.node_id],
             text: format!(
-                "{} and {} do not reach each other, as with a Wi-Fi's client isolation",
+                "{} and {} do not reach each other, as with a firewall or a Wi-Fi's client isolation",
                 one.label, other.label
             ),
         })

@@ -76,7 +76,7 @@ fn one_of_five_lost_power_just_now() {
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 1, why: vec!["pi5 does not answer".into()] });
 }
 
-const CUT_OFF: &str = "pi2 and pi3 do not reach each other, as with a Wi-Fi's client isolation";
+const CUT_OFF: &str = "pi2 and pi3 do not reach each other, as with a firewall or a Wi-Fi's client isolation";
 
 /// The view of three voters under pi1, in which pi2 and pi3 report these times since their last contact with
 /// each other.
@@ -91,7 +91,10 @@ fn with_follower_contact(last_contact_ms: [Option<u64>; 2], uptime_s: u64) -> Cl
 
 #[test]
 fn followers_that_are_cut_off_from_each_other_are_no_cover_for_the_leader() {
-    for (contact, uptime_s) in [([Some(10_000); 2], 600), ([None; 2], 10)] {
+    let both_ways = [([Some(10_000); 2], 600), ([None; 2], 10)];
+    let one_way = [([Some(60_000), Some(2_000)], 600), ([Some(2_000), Some(60_000)], 600)];
+    let just_restarted = ([Some(60_000), None], 1);
+    for (contact, uptime_s) in both_ways.into_iter().chain(one_way).chain([just_restarted]) {
         let view = with_follower_contact(contact, uptime_s);
         assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec![CUT_OFF.into()] });
         assert_eq!([1, 2, 3].map(|id| view.why_not_stop(id)), [vec![CUT_OFF], vec![], vec![]]);
@@ -99,8 +102,8 @@ fn followers_that_are_cut_off_from_each_other_are_no_cover_for_the_leader() {
 }
 
 #[test]
-fn followers_get_time_to_connect_and_one_direction_is_enough() {
-    for (contact, uptime_s) in [([Some(9_999); 2], 600), ([None; 2], 9), ([Some(60_000), Some(2_000)], 600)] {
+fn followers_get_time_to_connect() {
+    for (contact, uptime_s) in [([Some(9_999); 2], 600), ([None; 2], 9)] {
         let view = with_follower_contact(contact, uptime_s);
         assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
         assert_eq!(view.why_not_stop(1), [""; 0]);
