@@ -4,11 +4,9 @@
 //! with the leader. Each follower keeps a stream open to the other, and reports it as contact. A stream carries
 //! messages in one direction, so a vote needs both.
 
-use crate::view::MemberView;
+use rules::health::thresholds::CONTACT_FRESH_MS;
 
-/// Two followers are cut off from each other if one of them has no stream to the other, and has not heard from it for
-/// this long. A board that has just started needs a moment to connect.
-const CUT_OFF_AFTER_MS: u64 = 10_000;
+use crate::view::MemberView;
 
 /// Two voters that are cut off from each other.
 pub struct BrokenLink {
@@ -39,13 +37,11 @@ pub fn broken_links(members: &[MemberView], leader: &MemberView) -> Vec<BrokenLi
         .collect()
 }
 
-/// Whether `witness` reports that it has long had no contact with `other`.
+/// Whether `witness` reports no fresh contact with `other`. A board that has just started gets no grace period,
+/// because a rolling restart would stop the leader within it.
 fn has_lost(witness: &MemberView, other: &MemberView) -> bool {
-    let Some(status) = &witness.status else { return false };
-    let Some(reported) = status.members.iter().find(|member| member.node_id == other.node_id) else {
-        return false;
-    };
-
-    let uptime_ms = status.health.as_ref().map_or(0, |health| health.uptime_s.saturating_mul(1_000));
-    reported.last_contact_ms.unwrap_or(uptime_ms) >= CUT_OFF_AFTER_MS
+    let mut reported = witness.status.iter().flat_map(|status| &status.members);
+    reported.any(|member| {
+        member.node_id == other.node_id && member.last_contact_ms.is_none_or(|ms| ms > CONTACT_FRESH_MS)
+    })
 }

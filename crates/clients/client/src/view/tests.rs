@@ -80,33 +80,26 @@ const CUT_OFF: &str = "pi2 and pi3 do not reach each other, as with a firewall o
 
 /// The view of three voters under pi1, in which pi2 and pi3 report these times since their last contact with
 /// each other.
-fn with_follower_contact(last_contact_ms: [Option<u64>; 2], uptime_s: u64) -> ClusterView {
+fn with_follower_contact(last_contact_ms: [Option<u64>; 2]) -> ClusterView {
     let mut statuses: Vec<_> = (1..=3).map(|n| node(n, 3, 1)).collect();
     [statuses[1].members[2].last_contact_ms, statuses[2].members[1].last_contact_ms] = last_contact_ms;
-    for status in &mut statuses {
-        status.health.get_or_insert_default().uptime_s = uptime_s;
-    }
     ClusterView::of(&survey(statuses))
 }
 
 #[test]
-fn followers_that_are_cut_off_from_each_other_are_no_cover_for_the_leader() {
-    let both_ways = [([Some(10_000); 2], 600), ([None; 2], 10)];
-    let one_way = [([Some(60_000), Some(2_000)], 600), ([Some(2_000), Some(60_000)], 600)];
-    let just_restarted = ([Some(60_000), None], 1);
-    for (contact, uptime_s) in both_ways.into_iter().chain(one_way).chain([just_restarted]) {
-        let view = with_follower_contact(contact, uptime_s);
-        assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec![CUT_OFF.into()] });
-        assert_eq!([1, 2, 3].map(|id| view.why_not_stop(id)), [vec![CUT_OFF], vec![], vec![]]);
-    }
-}
+fn followers_cover_for_the_leader_only_if_each_reaches_the_other() {
+    // A node reports an open stream as 2,000 ms, and nothing if it has had no contact since its start.
+    let open = Some(2_000);
+    let view = with_follower_contact([open; 2]);
+    assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
+    assert_eq!(view.why_not_stop(1), [""; 0]);
 
-#[test]
-fn followers_get_time_to_connect() {
-    for (contact, uptime_s) in [([Some(9_999); 2], 600), ([None; 2], 9)] {
-        let view = with_follower_contact(contact, uptime_s);
-        assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
-        assert_eq!(view.why_not_stop(1), [""; 0]);
+    for lost in [Some(2_001), None] {
+        for contact in [[lost, lost], [lost, open], [open, lost]] {
+            let view = with_follower_contact(contact);
+            assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec![CUT_OFF.into()] });
+            assert_eq!([1, 2, 3].map(|id| view.why_not_stop(id)), [vec![CUT_OFF], vec![], vec![]]);
+        }
     }
 }
 
