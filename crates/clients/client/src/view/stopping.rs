@@ -117,7 +117,7 @@ fn why_unreliable(voter: &MemberView, leader: &MemberView, active_level: u32) ->
     }
 
     if voter.node_id != leader.node_id && !voter.heard_lately() {
-        return Some(format!("the leader {} has not heard {label} lately", leader.label));
+        return Some(format!("the leader {} has lost contact with {label}", leader.label));
     }
     if let Some(entries) = voter.stays_behind(leader) {
         return Some(format!("{label} is {entries} entries behind"));
@@ -235,11 +235,11 @@ mod tests {
             (|all| status_of(all, 3).room_low = true, "pi3 is short of disk space"),
             (
                 |all| status_of(all, 1).members[2].last_contact_ms = Some(9_000),
-                "the leader pi1 has not heard pi3 lately",
+                "the leader pi1 has lost contact with pi3",
             ),
             (
                 |all| status_of(all, 1).members[2].last_contact_ms = None,
-                "the leader pi1 has not heard pi3 lately",
+                "the leader pi1 has lost contact with pi3",
             ),
             (|all| status_of(all, 3).durable_index = 3_999, "pi3 is 1001 entries behind"),
             (|all| drop(status_of(all, 3).members.pop()), "pi3 knows another membership than the leader pi1"),

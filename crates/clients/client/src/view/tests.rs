@@ -188,7 +188,7 @@ fn a_follower_cut_off_from_its_leader_counts_as_lost() {
     let mut leader = node(2, 3, 2);
     lose_contact(&mut leader, 3);
     let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader, node(3, 3, 2)]));
-    let why = vec!["pi3 answers, but the leader pi2 has not heard it lately".into()];
+    let why = vec!["pi3 answers, but the leader pi2 has lost contact with it".into()];
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why });
 }
 

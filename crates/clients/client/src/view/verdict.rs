@@ -187,7 +187,7 @@ fn unheard(voter: &MemberView, leader: &MemberView) -> Option<String> {
         && voter.is_too_old() == leader.is_too_old()
         && !is_present(voter, leader);
     is_unheard
-        .then(|| format!("{} answers, but the leader {} has not heard it lately", voter.label, leader.label))
+        .then(|| format!("{} answers, but the leader {} has lost contact with it", voter.label, leader.label))
 }
 
 fn lagging(voter: &MemberView, leader: &MemberView) -> Option<String> {

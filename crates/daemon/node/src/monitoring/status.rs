@@ -12,7 +12,7 @@ use replica::{
     LEVEL,
     state::{self, Bucket, WhenFull},
 };
-use rules::health::thresholds::SILENT;
+use rules::health::thresholds::{CONTACT_FRESH_MS, SILENT};
 use tokio::task::spawn_blocking;
 use trust::Role;
 
@@ -34,6 +34,8 @@ use crate::{
 
 /// Two followers do not exchange messages, but a stream between them is pinged at this interval.
 const PING_PERIOD: Duration = Duration::from_secs(2);
+const _: () =
+    assert!(PING_PERIOD.as_millis() <= CONTACT_FRESH_MS as u128, "a working stream is fresh contact");
 /// The limit on the keys and multipart uploads that are listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
@@ -316,12 +318,12 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
     }
 }
 
-/// Returns the time since the last contact with member `id`; `None` if there was none. Except on the leader,
+/// Returns the time since the last two-way contact with member `id`; `None` if there was none. Except on the leader,
 /// a working stream counts as contact within `PING_PERIOD`.
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
-    let heard = node.book.nodes.since_contact(id);
+    let exchanged = node.book.since_two_way_contact(id);
     let pinged = (status.role != RoleName::Leader && node.book.is_reached(id)).then_some(PING_PERIOD);
-    heard.into_iter().chain(pinged).min()
+    exchanged.into_iter().chain(pinged).min()
 }
 
 /// Lists the recently seen nodes that are not members but could be added, each with the reason.

@@ -199,7 +199,7 @@ pub static FAMILIES: [Family; 42] = [
         name: "rusty_kv_peer_silent_seconds",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
-        help: "Reported by the leader: time since a member was last heard.",
+        help: "Reported by the leader: time since a member was last both heard and reached.",
         read: |snapshot| snapshot.peers(|_, peer| Some(snapshot.since_contact(peer).as_secs())),
     },
     Family {
@@ -426,7 +426,7 @@ impl MetricsSnapshot<'_> {
 
     /// Returns the time since the last contact with a peer, or since this process started if there was none.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
-        self.node.book.nodes.since_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
+        self.node.book.since_two_way_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
     }
 }
 

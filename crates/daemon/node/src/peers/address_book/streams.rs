@@ -6,6 +6,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
+    time::{Duration, Instant},
 };
 
 use raft::NodeId;
@@ -19,6 +20,8 @@ struct OpenStreams {
     last_number: u64,
     /// The newest stream to each node: its number, and the reported level.
     newest: BTreeMap<NodeId, (u64, u32)>,
+    /// When this node was last left without a stream to each node.
+    ended_at: BTreeMap<NodeId, Instant>,
 }
 
 /// Keeps a stream registered as up until the guard is dropped.
@@ -43,14 +46,25 @@ impl PeerStreams {
     pub fn level_of(&self, id: NodeId) -> Option<u32> {
         self.0.lock().unwrap().newest.get(&id).map(|(_, level)| *level)
     }
+
+    /// The time since a stream to the node was last up: zero if one is up now, `None` if none was in this run.
+    pub fn since_up(&self, id: NodeId) -> Option<Duration> {
+        let open = self.0.lock().unwrap();
+        if open.newest.contains_key(&id) {
+            Some(Duration::ZERO)
+        } else {
+            open.ended_at.get(&id).map(Instant::elapsed)
+        }
+    }
 }
 
 impl Drop for StreamGuard {
     fn drop(&mut self) {
         // An old stream may end after a newer one to the same node has come up.
-        let newest = &mut self.streams.0.lock().unwrap().newest;
-        if newest.get(&self.id).is_some_and(|(number, _)| *number == self.number) {
-            newest.remove(&self.id);
+        let mut open = self.streams.0.lock().unwrap();
+        if open.newest.get(&self.id).is_some_and(|(number, _)| *number == self.number) {
+            open.newest.remove(&self.id);
+            open.ended_at.insert(self.id, Instant::now());
         }
     }
 }

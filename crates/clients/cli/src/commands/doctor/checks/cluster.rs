@@ -240,7 +240,7 @@ fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding>
         let (advice, next) = if why.contains("refused") {
             ("The board is up, its node is not.", format!("on {name}: sudo rusty-kv doctor"))
         } else {
-            ("No node can reach it.", format!("check the power and the network of {name}"))
+            ("No node can reach it.", format!("check the power, the network and the firewall of {name}"))
         };
         Finding::attention(CHECK, format!("{name} does not answer{address}: {why}"), advice, next)
             .about(member.node_id)
