@@ -12,6 +12,7 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 from unittest import mock
@@ -267,6 +268,16 @@ class DyingLeaders(unittest.TestCase):
         self.assertIsNone(watch.poll(0.2))
 
 
+def freeze(pid):
+    """Stops a process, and waits for all its threads, which go on answering until the signal is handled."""
+    os.kill(pid, signal.SIGSTOP)
+    while True:
+        with suppress(FileNotFoundError, ProcessLookupError):  # A thread has just ended.
+            if all("T (stopped)" in (thread / "status").read_text() for thread in Path(f"/proc/{pid}/task").iterdir()):
+                return
+        time.sleep(0.01)
+
+
 class FrozenNode(unittest.TestCase):
     """Needs a single node, whose process is $NODE_PID."""
 
@@ -277,7 +288,7 @@ class FrozenNode(unittest.TestCase):
 
         with self.assertRaisesRegex(rusty_kv.LockLostError, "before its block ended"), kv.lock("a", ttl=5) as lock:
             kv.set("a", "1")
-            os.kill(node, signal.SIGSTOP)
+            freeze(node)
             self.assertRaises(rusty_kv.UnknownOutcomeError, kv.set, "a", "2")
             self.assertRaises(rusty_kv.NotExecutedError, kv.get, "a")
             self.assertRaises(rusty_kv.LockLostError, lock.check)

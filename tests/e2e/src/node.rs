@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::binaries::binary;
 use crate::kv::Kv;
@@ -205,9 +205,17 @@ impl Node {
         }
     }
 
+    /// Sends a signal. After SIGSTOP it waits until every thread has stopped: one thread receives the signal and
+    /// then stops the others, which on a busy machine keep answering until that thread is scheduled.
     pub fn signal(&self, signal: Signal) {
         let process = self.process.as_ref().unwrap_or_else(|| panic!("{} does not run", self.name));
-        kill_process(Pid::from_child(process), signal).expect("a signal can be sent");
+        let pid = Pid::from_child(process);
+        kill_process(pid, signal).expect("a signal can be sent");
+
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).expect("the node is a child of this process");
+        }
     }
 
     /// Asks the node to stop and waits until it has ended.

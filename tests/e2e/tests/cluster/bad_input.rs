@@ -17,7 +17,7 @@ use proto::v1::call_response::Answer;
 use proto::v1::peer_frame::{self, Hello};
 use proto::v1::upload_request::{End, Header, Part};
 use proto::v1::{self, Outcome, PeerFrame, Reason, StatusResponse, UploadRequest};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tokio_stream::StreamExt;
 use tonic::{Code, Status};
 
@@ -256,14 +256,9 @@ async fn calls_without_quorum() {
     calls.send(0, Some(get(b"key"))).await.unwrap();
     calls.next().await.unwrap().1.unwrap();
 
-    let followers: Vec<Pid> = cluster
-        .followers(leader)
-        .iter()
-        .map(|index| Pid::from_raw(cluster.nodes[*index].pid() as i32).unwrap())
-        .collect();
-    for pid in &followers {
-        suspend(*pid).await;
-    }
+    let signal_followers =
+        |signal| cluster.followers(leader).iter().for_each(|index| cluster.nodes[*index].signal(signal));
+    signal_followers(Signal::STOP);
 
     calls.send(1, Some(set(b"key", "other"))).await.unwrap();
     calls.send(2, Some(get(b"key"))).await.unwrap();
@@ -281,7 +276,7 @@ async fn calls_without_quorum() {
     );
 
     // The late replies are discarded, and the stream continues.
-    followers.iter().for_each(|pid| kill_process(*pid, Signal::CONT).unwrap());
+    signal_followers(Signal::CONT);
     cluster.settled().await;
     calls.send(3, Some(get(b"key"))).await.unwrap();
     let (tag, answer) = calls.next().await.unwrap();
@@ -289,19 +284,6 @@ async fn calls_without_quorum() {
     assert!(tag == 3 && (found.value == "value" || found.value == "other"), "{found:?}");
     cluster.converged().await;
     cluster.assert_no_panics();
-}
-
-/// Sends SIGSTOP, and waits until every thread has stopped. One thread receives the signal and then stops the
-/// others, which on a busy machine keep answering until that thread is scheduled.
-async fn suspend(pid: Pid) {
-    kill_process(pid, Signal::STOP).unwrap();
-    let halted = async || {
-        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
-        let mut states =
-            threads.map(|thread| std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default());
-        states.all(|stat| stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('T')))
-    };
-    eventually(10, "every thread is halted", halted, |all| *all).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
