@@ -1,10 +1,17 @@
-//! Two followers reach the leader but not each other, as behind a Wi-Fi's client isolation. They could elect no
-//! successor, and the commands that judge the cluster say so.
+//! Some boards cannot connect to others, as behind a Wi-Fi's client isolation or a firewall. The cluster serves, but
+//! may not survive another failure, and the commands that judge it say so.
+
+use std::time::{Duration, Instant};
 
 use e2e::{Cluster, eventually, on_lan, output_text};
+use rules::health::thresholds::CONTACT_FRESH_MS;
+use tokio::time::sleep;
 
 const LIMIT_S: u64 = 40;
 const CUT_OFF: &str = "do not reach each other";
+/// Long enough for several requests for votes, which come at least every 2 s.
+const WATCH_TIME: Duration = Duration::from_secs(6);
+const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 #[test]
 #[ignore = "end-to-end"]
@@ -28,6 +35,57 @@ fn leader_must_not_stop_until_the_followers_reach_each_other() {
         assert!(run(&["set", "key", "value"]).status.success());
 
         lan.heal();
+        eventually(LIMIT_S, "can-stop agrees", can_stop, |text| text.contains("can be stopped")).await;
+        cluster.assert_no_panics();
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn a_board_that_is_heard_but_not_reached_is_not_relied_on() {
+    on_lan(3, async |lan| {
+        lan.boards.iter().for_each(|board| board.disable_ipv6());
+        let mut cluster = Cluster::on_lan("lan-one-way", &lan.boards);
+        let leader = cluster.close(3).await;
+        let [other, blocked] = cluster.followers(leader)[..] else { panic!("two follow") };
+        let blocked_id = cluster.kv(blocked).status().await.unwrap().node_id;
+        let run = |args: &[&str]| output_text(&cluster.nodes[other].local_cli(args));
+
+        // The blocked board's own connections go on, and it asks for votes on them.
+        let block = |change: &str, from: usize| {
+            let (address, port) = (lan.boards[blocked].address, cluster.nodes[blocked].port);
+            let rule = format!("rule {change} to {address} ipproto tcp dport {port} blackhole\n");
+            lan.boards[from].network.ip(&rule).unwrap();
+        };
+        let has_lost = async |witness: usize| {
+            let members = cluster.kv(witness).status().await.unwrap().members;
+            let member = members.iter().find(|member| member.node_id == blocked_id).unwrap();
+            member.last_contact_ms.is_none_or(|ms| ms > CONTACT_FRESH_MS)
+        };
+        let block_and_watch = async |witness: usize| {
+            let lost_streams = async || cluster.nodes[witness].count_logged("lost the stream to a peer");
+            let before = lost_streams().await;
+            block("add", witness);
+            eventually(LIMIT_S, "the stream ends", lost_streams, |count| *count > before).await;
+            sleep(Duration::from_millis(CONTACT_FRESH_MS) + POLL_PERIOD).await;
+
+            let start = Instant::now();
+            while start.elapsed() < WATCH_TIME {
+                assert!(has_lost(witness).await, "a request for a vote counted as contact");
+                sleep(POLL_PERIOD).await;
+            }
+        };
+
+        block_and_watch(leader).await;
+        let (status, can_stop) = (run(&["status"]), run(&["can-stop"]));
+        assert!(status.contains("degraded (serving; can lose 0 more)"), "{status}");
+        assert!(can_stop.contains("has lost contact with"), "{can_stop}");
+
+        block_and_watch(other).await;
+
+        block("del", leader);
+        block("del", other);
+        let can_stop = async || run(&["can-stop"]);
         eventually(LIMIT_S, "can-stop agrees", can_stop, |text| text.contains("can be stopped")).await;
         cluster.assert_no_panics();
     });
