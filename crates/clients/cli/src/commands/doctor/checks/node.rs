@@ -220,7 +220,8 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
             next,
         )
     } else if status.leader_id == 0 {
-        let advice = "Nothing is read or written here meanwhile.";
+        let advice = "This node serves no requests meanwhile. If the others have a leader, a firewall or the \
+                      network keeps it from connecting to this board.";
         Finding::broken(
             CHECK,
             format!("it waits for {}", waits_for_or("a leader")),
