@@ -318,11 +318,17 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
     }
 }
 
-/// Returns the time since the last two-way contact with member `id`; `None` if there was none. Except on the leader,
-/// a working stream counts as contact within `PING_PERIOD`.
+/// Returns the time since the last two-way contact with member `id`; `None` if there was none.
+///
+/// Except on the leader, a working stream counts as contact within `PING_PERIOD`. Without a stream the contact is
+/// never fresh, because it may have been with a process that has since restarted behind a firewall.
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
     let exchanged = node.book.since_two_way_contact(id);
-    let pinged = (status.role != RoleName::Leader && node.book.is_reached(id)).then_some(PING_PERIOD);
+    if !node.book.is_reached(id) {
+        return exchanged.map(|since| since.max(Duration::from_millis(CONTACT_FRESH_MS + 1)));
+    }
+
+    let pinged = (status.role != RoleName::Leader).then_some(PING_PERIOD);
     exchanged.into_iter().chain(pinged).min()
 }
 
