@@ -3,12 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, eventually, on_lan, output_text};
+use e2e::{Cluster, Kv, eventually, on_lan, output_text};
 use rules::health::thresholds::CONTACT_FRESH_MS;
 use tokio::time::sleep;
 
 const LIMIT_S: u64 = 40;
 const CUT_OFF: &str = "do not reach each other";
+const STREAM_LOST: &str = "lost the stream to a peer";
 /// Long enough for several requests for votes, which come at least every 2 s.
 const WATCH_TIME: Duration = Duration::from_secs(6);
 const POLL_PERIOD: Duration = Duration::from_millis(100);
@@ -57,21 +58,18 @@ fn a_board_that_is_heard_but_not_reached_is_not_relied_on() {
             let rule = format!("rule {change} to {address} ipproto tcp dport {port} blackhole\n");
             lan.boards[from].network.ip(&rule).unwrap();
         };
-        let has_lost = async |witness: usize| {
-            let members = cluster.kv(witness).status().await.unwrap().members;
-            let member = members.iter().find(|member| member.node_id == blocked_id).unwrap();
-            member.last_contact_ms.is_none_or(|ms| ms > CONTACT_FRESH_MS)
-        };
         let block_and_watch = async |witness: usize| {
-            let lost_streams = async || cluster.nodes[witness].count_logged("lost the stream to a peer");
+            let lost_streams = async || cluster.nodes[witness].count_logged(STREAM_LOST);
             let before = lost_streams().await;
             block("add", witness);
             eventually(LIMIT_S, "the stream ends", lost_streams, |count| *count > before).await;
-            sleep(Duration::from_millis(CONTACT_FRESH_MS) + POLL_PERIOD).await;
 
             let start = Instant::now();
             while start.elapsed() < WATCH_TIME {
-                assert!(has_lost(witness).await, "a request for a vote counted as contact");
+                assert!(
+                    has_lost(&cluster.kv(witness), blocked_id).await,
+                    "a request for a vote counted as contact"
+                );
                 sleep(POLL_PERIOD).await;
             }
         };
@@ -89,4 +87,31 @@ fn a_board_that_is_heard_but_not_reached_is_not_relied_on() {
         eventually(LIMIT_S, "can-stop agrees", can_stop, |text| text.contains("can be stopped")).await;
         cluster.assert_no_panics();
     });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn contact_with_a_node_ends_with_its_process() {
+    on_lan(3, async |lan| {
+        let mut cluster = Cluster::on_lan("lan-ended-contact", &lan.boards);
+        let leader = cluster.close(3).await;
+        let follower = cluster.followers(leader)[0];
+        let follower_id = cluster.kv(follower).status().await.unwrap().node_id;
+        let leader_kv = cluster.kv(leader);
+
+        // Its next process may be behind a firewall that had let the open connections be.
+        let before = cluster.nodes[leader].count_logged(STREAM_LOST);
+        cluster.nodes[follower].kill();
+        let lost_streams = async || cluster.nodes[leader].count_logged(STREAM_LOST);
+        eventually(LIMIT_S, "the stream ends", lost_streams, |count| *count > before).await;
+
+        assert!(has_lost(&leader_kv, follower_id).await, "contact with the old process still counts");
+    });
+}
+
+/// Whether the node behind `witness` reports no fresh contact with a member.
+async fn has_lost(witness: &Kv, node_id: u64) -> bool {
+    let members = witness.status().await.unwrap().members;
+    let member = members.iter().find(|member| member.node_id == node_id).unwrap();
+    member.last_contact_ms.is_none_or(|ms| ms > CONTACT_FRESH_MS)
 }
