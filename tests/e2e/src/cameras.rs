@@ -32,6 +32,7 @@ const TIMEOUT_S: &str = "2";
 /// Uploads count as working after this many pictures in a row were acknowledged.
 const STEADY_PICTURES: usize = 3;
 const LIMIT_S: u64 = 40;
+const TRICKLE_BYTES_PER_S: usize = 1 << 10;
 /// curl's exit code for a certificate that it does not accept.
 const BAD_CERTIFICATE: i32 = 60;
 const CURL_OPTIONS: [&str; 5] = ["--silent", "--show-error", "--fail", "--cacert", "ca.pem"];
@@ -233,7 +234,7 @@ impl Cameras {
         );
         let sent_bytes = content.len() / 2;
         stream.write_all(&[head.as_bytes(), &content[..sent_bytes]].concat()).expect("the holder reads");
-        SlowUpload { cameras: self, stream, path, content, sent_bytes }
+        SlowUpload { cameras: self, stream, path, content, sent_bytes, began_at: Instant::now() }
     }
 }
 
@@ -253,9 +254,19 @@ pub struct SlowUpload<'a> {
     path: String,
     content: Vec<u8>,
     sent_bytes: usize,
+    began_at: Instant,
 }
 
 impl SlowUpload<'_> {
+    /// Sends what is due at the lowest rate that a node accepts, and never the last byte.
+    pub fn trickle(&mut self) {
+        let due_bytes =
+            self.content.len() / 2 + self.began_at.elapsed().as_secs() as usize * TRICKLE_BYTES_PER_S;
+        let end = due_bytes.min(self.content.len() - 1);
+        self.stream.write_all(&self.content[self.sent_bytes..end]).expect("the upload may go on");
+        self.sent_bytes = end;
+    }
+
     /// Sends the rest. The picture must be acknowledged, and be readable once uploads work again.
     pub async fn finish(mut self) {
         self.stream.write_all(&self.content[self.sent_bytes..]).expect("the upload may go on");

@@ -130,9 +130,12 @@ impl Site<'_> {
     /// time at which it began.
     async fn interrupt(&self, holder: usize, command: &[&str], cameras: &Cameras) -> Instant {
         let (board, since) = (&self.boards[holder], Instant::now());
-        let upload = cameras.begin_upload(command[0]);
+        let mut upload = cameras.begin_upload(command[0]);
         board.exec(command, 0);
-        let state = async || board.property(UNIT, "ActiveState");
+        let state = || {
+            upload.trickle();
+            std::future::ready(board.property(UNIT, "ActiveState"))
+        };
         eventually(LIMIT_S, "the node is stopping", state, |state| state == "deactivating").await;
         tokio::time::sleep(LINGER).await;
         upload.finish().await;
