@@ -21,6 +21,8 @@ import rusty_kv
 
 # Empty, and on both sides of the limits for an inline value and for one chunk.
 SIZES = [0, 5, 64 << 10, (64 << 10) + 1, 1_000_000]
+# A thread stops only after its current sync, which takes a while on a busy disk.
+FREEZE_LIMIT_S = 30
 
 
 class Calls(unittest.TestCase):
@@ -271,11 +273,13 @@ class DyingLeaders(unittest.TestCase):
 def freeze(pid):
     """Stops a process, and waits for all its threads, which go on answering until the signal is handled."""
     os.kill(pid, signal.SIGSTOP)
-    while True:
+    deadline = time.monotonic() + FREEZE_LIMIT_S
+    while time.monotonic() < deadline:
         with suppress(FileNotFoundError, ProcessLookupError):  # A thread has just ended.
             if all("T (stopped)" in (thread / "status").read_text() for thread in Path(f"/proc/{pid}/task").iterdir()):
                 return
         time.sleep(0.01)
+    raise TimeoutError(f"process {pid} has not stopped")
 
 
 class FrozenNode(unittest.TestCase):
