@@ -9,9 +9,13 @@ import_exception!(rusty_kv._errors, NotExecutedError);
 import_exception!(rusty_kv._errors, RejectedError);
 import_exception!(rusty_kv._errors, UnknownOutcomeError);
 
-/// The command line's options in the client's advice, with what a Python program writes instead. Longer ones
-/// come first.
-const OPTIONS: [(&str, &str); 6] = [
+/// The parts of the client's advice that apply only to the command line, with what a Python program does instead.
+/// Longer ones come first.
+const REPLACEMENTS: [(&str, &str); 7] = [
+    (
+        "on one of the cluster's boards, repeat the command with sudo. Or log in",
+        "call connect(token=\"TOKEN\"), or log in",
+    ),
     ("--addr HOST", "connect(\"HOST\")"),
     ("--addr", "connect(addresses)"),
     ("--cluster NAME", "connect(cluster=\"NAME\")"),
@@ -31,10 +35,10 @@ pub fn to_python(error: Error) -> PyErr {
     }
 }
 
-/// Replaces the options in some advice, except in the commands that it quotes.
+/// Rewrites some advice for Python, except for the commands that it quotes.
 fn for_python(advice: &str) -> String {
     let replace =
-        |text: &str| OPTIONS.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
+        |text: &str| REPLACEMENTS.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
     let parts = advice.split('`').enumerate();
     let parts: Vec<_> =
         parts.map(|(index, part)| if index % 2 == 0 { replace(part) } else { part.into() }).collect();
