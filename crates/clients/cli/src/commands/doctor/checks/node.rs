@@ -221,7 +221,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         )
     } else if status.leader_id == 0 {
         let advice = "This node serves no requests meanwhile. If the others have a leader, a firewall or the \
-                      network keeps it from connecting to this board.";
+                      network keeps that leader from connecting to this board.";
         Finding::broken(
             CHECK,
             format!("it waits for {}", waits_for_or("a leader")),
