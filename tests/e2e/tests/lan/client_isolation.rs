@@ -4,13 +4,13 @@
 use std::time::{Duration, Instant};
 
 use e2e::{Cluster, Kv, eventually, on_lan, output_text};
-use rules::health::thresholds::CONTACT_FRESH_MS;
+use rules::health::thresholds::{CONTACT_FRESH_MS, SILENT};
 use tokio::time::sleep;
 
 const LIMIT_S: u64 = 40;
 const CUT_OFF: &str = "do not reach each other";
 const STREAM_LOST: &str = "lost the stream to a peer";
-/// Long enough for several requests for votes, which come at least every 2 s.
+/// Longer than `SILENT`, and long enough for several requests for votes, which come at least every 2 s.
 const WATCH_TIME: Duration = Duration::from_secs(6);
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
@@ -72,6 +72,10 @@ fn a_board_that_is_heard_but_not_reached_is_not_relied_on() {
                 );
                 sleep(POLL_PERIOD).await;
             }
+
+            // The metrics and systemd's status line go by the same age.
+            let age_ms = last_contact_ms(&cluster.kv(witness), blocked_id).await.expect("they have met");
+            assert!(Duration::from_millis(age_ms) >= SILENT, "the last contact was {age_ms} ms ago");
         };
 
         block_and_watch(leader).await;
@@ -111,7 +115,11 @@ fn contact_with_a_node_ends_with_its_process() {
 
 /// Whether the node behind `witness` reports no fresh contact with a member.
 async fn has_lost(witness: &Kv, node_id: u64) -> bool {
+    last_contact_ms(witness, node_id).await.is_none_or(|ms| ms > CONTACT_FRESH_MS)
+}
+
+/// The age that the node behind `witness` reports for its last contact with a member.
+async fn last_contact_ms(witness: &Kv, node_id: u64) -> Option<u64> {
     let members = witness.status().await.unwrap().members;
-    let member = members.iter().find(|member| member.node_id == node_id).unwrap();
-    member.last_contact_ms.is_none_or(|ms| ms > CONTACT_FRESH_MS)
+    members.iter().find(|member| member.node_id == node_id).unwrap().last_contact_ms
 }
