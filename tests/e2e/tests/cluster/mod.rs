@@ -2,14 +2,17 @@
 
 mod auto_replace;
 mod bad_input;
+mod bad_peers;
 mod blob_gc;
 mod blob_inventory;
 mod blob_repair;
 mod catch_up;
 mod closed;
 mod compatibility;
+mod data_directories;
 mod data_loss;
 mod fake_peer;
+mod full_disks;
 mod grpc_errors;
 mod grpc_templates;
 mod gzip;
@@ -22,6 +25,7 @@ mod logins;
 mod mdns;
 mod membership;
 mod metrics;
+mod no_quorum;
 mod old_peer;
 mod past;
 mod ports;
