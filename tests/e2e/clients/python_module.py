@@ -242,8 +242,8 @@ has_begun.wait(60)
         self.assertRaises(rusty_kv.RejectedError, reader.set, "shared/a", "2")
         with self.assertRaisesRegex(rusty_kv.RejectedError, "another cluster"):
             rusty_kv.connect(token=os.environ["READ_TOKEN"], cluster="other")
-        with self.assertRaisesRegex(rusty_kv.RejectedError, r"no login.*; call connect\(token="):
-            rusty_kv.connect().get("shared/a")
+        stranger = rusty_kv.connect()
+        self.assertRaisesRegex(rusty_kv.RejectedError, r"no login.*; call connect\(token=", stranger.get, "shared/a")
         self.assertRaisesRegex(rusty_kv.RejectedError, "not the node's port", rusty_kv.connect, os.environ["HTTP"])
 
 
