@@ -99,9 +99,9 @@ class Floor(unittest.TestCase):
         cases = {
             "0.1.0": (status(None, None), True),
             "old nodes without a leader": (status(9, 9, has_leader=False), True),
-            "held back by a member that is down": (status(10, 11), True),
-            "at the floor": (status(11, 11), False),
-            "just started": (status(0, 11, has_leader=False), None),
+            "held back by a member that is down": (status(11, 12), True),
+            "at the floor": (status(12, 12), False),
+            "just started": (status(0, 12, has_leader=False), None),
         }
         for name, (printed, expected) in cases.items():
             with self.subTest(name):
@@ -126,7 +126,7 @@ class Floor(unittest.TestCase):
         self.assert_accepted([Board("0.5.0", status(9, 9, members=1))])
 
     def test_board_that_missed_the_upgrade_is_upgraded(self):
-        self.assert_accepted([Board(NEW, status(11, 11)), Board("0.5.0", status(9, 9, has_leader=False))])
+        self.assert_accepted([Board(NEW, status(12, 12)), Board("0.5.0", status(9, 9, has_leader=False))])
 
     def test_boards_that_show_no_level_are_not_refused(self):
         blank = status(0, 9, members=0, has_leader=False) | {"cluster_id": ""}

@@ -139,7 +139,7 @@ CONFIG = "/etc/rusty-kv"
 DATA = "/var/lib/rusty-kv"
 PROTOCOL = "rusty-kv-protocol-"
 # The lowest feature level that nodes of this version work with, as in crates/shared/rules/src/floor.rs.
-FLOOR = 11
+FLOOR = 12
 
 
 def installed_package(module):

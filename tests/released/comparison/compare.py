@@ -38,7 +38,7 @@ class Release:
 
 
 # The latest release, whose programs must work beside the new ones.
-RELEASE = Release("0.10.0", "8ca9bcc", min_compared=780)
+RELEASE = Release("0.11.0", "0d907b6", min_compared=780)
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"
 CHECKOUT = script.ROOT.parent.parent
 PROGRAMS = Path(os.environ.get(PROGRAMS_VARIABLE) or CHECKOUT / "target/released") / RELEASE.commit

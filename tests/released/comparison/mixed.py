@@ -49,6 +49,8 @@ GRPC_OK = "grpc-status: 0\n"
 NOT_READY = re.compile("belongs to no cluster yet|no leader is known|leads at")
 # The data of 0.5.0, at feature level 9, and the port that it has stored for each node.
 DATA_BELOW_FLOOR = script.ROOT / "9015f8b.tar.xz"
+# The data of 0.10.0, at feature level 11, which has the same ports.
+DATA_ONE_BELOW_FLOOR = script.ROOT / "8ca9bcc.tar.xz"
 STORED_PORTS = {1: 42_051, 2: 42_052, 3: 42_053}
 
 
@@ -93,11 +95,24 @@ class Cluster:
         command = f"start {node} {flags or '--peers ' + addresses(*peers_of(node))}"
         self.run(command if node in self.upgraded else f"PATH=$HOME/{OLD}:$PATH {command}")
 
-    def start_at(self, port: int, node: int, flags: str = "") -> None:
-        """Starts a node on any port. An old one waits so long before an election that a new one leads."""
-        program, election_ms = ("kvd", "2000-3000") if node in self.upgraded else (f"{OLD}/kvd", "20000-30000")
-        flags += f" --port {port} --data-dir n{node} --interface lo --election-ms {election_ms}"
-        self.run(f"{program} {flags} >n{node}.log 2>&1 &")
+    def start_at(self, port: int, node: int, flags: str = "", may_lead: bool | None = None) -> None:
+        """Starts a node on any port. Unless it may lead, it waits so long before an election that another one wins.
+        By default, only a new node may."""
+        is_new = node in self.upgraded
+        program = "kvd" if is_new else f"{OLD}/kvd"
+        election_ms = "2000-3000" if (is_new if may_lead is None else may_lead) else "20000-30000"
+        flags += f" --port {port} --name n{node} --data-dir n{node} --interface lo --election-ms {election_ms}"
+        self.run(f"{program} {flags} >n{node}.log 2>&1 & echo $! >n{node}.pid")
+
+    def unpack(self, archive: Path) -> None:
+        """Gives the nodes the data of a release's open cluster. They must then run at the `STORED_PORTS`."""
+        self.run(f"tar --extract --no-same-owner --strip-components 1 --file {shlex.quote(str(archive))} open")
+
+    def check_refusal(self, command: str, *phrases: str) -> None:
+        """The command must fail, and print all of the phrases."""
+        self.run(f"! {command} >refusal 2>&1")
+        for phrase in phrases:
+            self.run(f"grep -qF -e {shlex.quote(phrase)} refusal || ! cat refusal")
 
     def await_healthy(self) -> None:
         self.run(f"{client_at(OLD_CLIENT, *NODES)} wait --healthy")
@@ -288,7 +303,7 @@ def old_node_relays_below_floor(cluster: Cluster) -> None:
     raised the level to the floor."""
     old, *new = NODES
     cluster.upgraded.extend(new)
-    cluster.run(f"tar --extract --no-same-owner --strip-components 1 --file {shlex.quote(str(DATA_BELOW_FLOOR))} open")
+    cluster.unpack(DATA_BELOW_FLOOR)
 
     cluster.start_at(STORED_PORTS[old], old)
     with cluster.under_first_writes(f"127.0.0.1:{STORED_PORTS[old]}"):
@@ -296,9 +311,58 @@ def old_node_relays_below_floor(cluster: Cluster) -> None:
             cluster.start_at(STORED_PORTS[node], node)
 
 
+def dead_board_holds_level(cluster: Cluster) -> None:
+    """A board that died before the upgrade to the latest release keeps the other two below the floor. The new
+    programs say so, and the cluster goes on once its leader is upgraded."""
+    leader, follower, dead = NODES
+
+    def at(client: str, *nodes: int) -> str:
+        stored = ",".join(f"127.0.0.1:{STORED_PORTS[node]}" for node in nodes)
+        return f"{client} --addr {stored} --timeout {CLIENT_TIMEOUT_S}s"
+
+    def start(node: int) -> None:
+        cluster.start_at(STORED_PORTS[node], node, may_lead=True)
+
+    def upgrade(node: int, may_lead: bool) -> None:
+        cluster.run(f"stop {node}")
+        cluster.upgraded.append(node)
+        cluster.start_at(STORED_PORTS[node], node, may_lead=may_lead)
+
+    cluster.unpack(DATA_ONE_BELOW_FLOOR)
+    start(leader)
+    start(follower)
+    cluster.run(f"eventually {at(OLD_CLIENT, leader, follower)} leader transfer n{leader}")
+    cluster.run(f"filled {max(VALUE_BYTES)} v >large && {at(OLD_CLIENT, leader)} upload before large")
+    cluster.run(f"{at(OLD_CLIENT, leader)} list >keys")
+    held = "stays at feature level 11 because of"
+    cluster.check_refusal(f"{at(NEW_CLIENT, leader)} can-stop n{follower}", held, "(no answer)", "on all of them")
+
+    # The old node must stay the leader, because a new one would raise the level at once.
+    upgrade(follower, may_lead=False)
+    cluster.run(f"eventually grep -F 'waits for feature level 12' n{follower}.log")
+    cluster.run(f"{at(NEW_CLIENT, follower)} status >status 2>&1; grep -F 'restart the leader' status")
+    cluster.run(f"{at(OLD_CLIENT, leader)} set between written")
+
+    upgrade(leader, may_lead=True)
+    cluster.run(f"{at(NEW_CLIENT, follower)} get between | grep -x written && {at(NEW_CLIENT, leader)} delete between")
+
+    # The old version supports the floor, so the dead board may return with it.
+    start(dead)
+    cluster.run(f"{at(NEW_CLIENT, *NODES)} wait --healthy")
+    for node in NODES:
+        cluster.run(f"{at(NEW_CLIENT, node)} list | cmp - keys && {at(NEW_CLIENT, node)} get before | cmp - large")
+    cluster.run(f"(($({at(NEW_CLIENT, leader)} -o json status | field feature_level) >= 12))")
+
+
 SCENARIOS = {
     scenario.__name__: scenario
-    for scenario in (rolling_upgrade, old_node_joins, old_node_forms_cluster, old_node_relays_below_floor)
+    for scenario in (
+        rolling_upgrade,
+        old_node_joins,
+        old_node_forms_cluster,
+        old_node_relays_below_floor,
+        dead_board_holds_level,
+    )
 }
 
 

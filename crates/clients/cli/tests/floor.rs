@@ -102,7 +102,7 @@ fn follower_that_waits_for_the_floor_is_passed_over() {
     {
         let mut identity = follower.state.identity.lock().unwrap();
         identity.feature_level = 9;
-        identity.waits_for = "feature level 11".into();
+        identity.waits_for = "feature level 12".into();
     }
     leader.insert(b"k", b"v");
 

@@ -40,6 +40,8 @@ fn survivor() -> Fake {
     identity.leader_id = 0;
     identity.last_index = 40;
     identity.applied_index = 42;
+    identity.reach_term = Some(3);
+    identity.reach_index = Some(42);
     drop(identity);
     survivor
 }
@@ -121,7 +123,7 @@ fn a_node_that_holds_less_than_another_is_recovered_only_on_demand() {
     let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
     assert!(
         stdout.is_empty()
-            && stderr.contains("pi1 has a longer log (42) than the node of this machine (41@3)"),
+            && stderr.contains("pi1 has a longer log (42@3) than the node of this machine (41@3)"),
         "{stderr}"
     );
     expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]), 0);
@@ -161,7 +163,11 @@ fn an_unknown_reach_is_never_taken_for_enough() {
     assert_refused("reaches_nowhere = true", "reaches nowhere", 0);
     assert_refused("reach_index = 42\nrecovery_lost_values = 2", "lacks 2 values that pi1 may have", 0);
     assert_refused("recovery_obstacle = 'no database'", "my data/blobs/", 5);
-    survivor.state.identity.lock().unwrap().database_damaged = true;
+
+    // A node with a damaged database reports no reach.
+    let mut identity = survivor.state.identity.lock().unwrap();
+    (identity.database_damaged, identity.reach_term, identity.reach_index) = (true, None, None);
+    drop(identity);
     assert_refused("reach_index = 42", "unknown how far the data of pi1 reaches", 0);
 }
 

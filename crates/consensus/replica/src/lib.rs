@@ -49,4 +49,4 @@ pub const LEVEL: u32 = 12;
 
 /// The lowest feature level at which this version serves. A log may begin below it, and is replayed by the rules
 /// of its levels; a leader then raises the level before anything else.
-pub const FLOOR: u32 = 11;
+pub const FLOOR: u32 = 12;

@@ -8,7 +8,7 @@ use node::{
     engine::requests::{blocking, fate_unknown, patient_read_barrier},
 };
 use replica::{
-    Operation, WallTime, levels,
+    Operation, WallTime,
     state::{self, AccessChange, AccessKey, BrowserLogin, Credential, Logout, Logouts, NewSecret, Rotation},
 };
 use tokio::time::Instant;
@@ -99,14 +99,9 @@ impl Keyring {
         self.store.node.uses().record_key(&key.id);
     }
 
-    /// Returns the id for a browser that logs in with `key` now; `None` below the feature level of logouts,
-    /// where other members could not read a token with an id.
-    pub async fn new_browser_login(&self, key: &AccessKey) -> Result<Option<BrowserLogin>> {
-        let state = self.store.node.state();
-        if blocking(move || state::level(&*state)).await? < levels::LOGOUTS {
-            return Ok(None);
-        }
-        Ok(Some(new_login(&self.logouts(key).await?)?))
+    /// Returns the id for a browser that logs in with `key` now.
+    pub async fn new_browser_login(&self, key: &AccessKey) -> Result<BrowserLogin> {
+        Ok(new_login(&self.logouts(key).await?)?)
     }
 
     /// Returns the browser logins of `key` that have ended.

@@ -2,7 +2,7 @@
 //!
 //! Those calls bypass `Handle`: they check the permissions, and submit the commands to the engine themselves.
 
-use node::{Node, access::security::caller::Caller};
+use node::access::security::caller::Caller;
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{Meta, Outcome, bucket_of},
@@ -35,14 +35,8 @@ pub fn set(
 }
 
 /// Builds the command that deletes a key, as `Handle::delete_moved` does.
-pub fn delete(
-    node: &Node,
-    key: Key,
-    condition: Condition,
-    moved_to: Option<Key>,
-    session: Option<Stamp>,
-) -> Command {
-    Command { session, operation: delete_operation(node, key, condition, moved_to), origin: None }
+pub fn delete(key: Key, condition: Condition, moved_to: Option<Key>, session: Option<Stamp>) -> Command {
+    Command { session, operation: delete_operation(key, condition, moved_to), origin: None }
 }
 
 /// Converts the outcome of a `set` or `delete` command. A successful delete yields `None`.

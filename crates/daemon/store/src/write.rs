@@ -8,7 +8,6 @@ use std::{collections::BTreeMap, time::Duration};
 use node::{
     Node,
     clock::now,
-    cluster::membership::features::usable_level,
     data::{media, objects},
     error::rejected,
     space::retention::Admission,
@@ -16,7 +15,7 @@ use node::{
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
-    Condition, Key, Metadata, Operation, Value, levels,
+    Condition, Key, Metadata, Operation, Value,
     state::{self, Check, InvalidTransaction, Meta, Outcome, Transaction, TransactionWrite, Transfer},
 };
 
@@ -137,24 +136,17 @@ impl Handle {
             let key = key.clone();
             self.view(move |view| view.check_in_bucket(key.as_bytes())).await?;
         }
-        write_result(self.commit(delete_operation(self.node(), key, condition, moved_to), None).await?)
+        write_result(self.commit(delete_operation(key, condition, moved_to), None).await?)
     }
 
     /// Completes a move like [`Handle::delete_moved`], but fails with `SourceChanged` unless the source and its
     /// copy at `target` are both unchanged. Otherwise two opposite moves of equal files could delete both.
     pub(crate) async fn delete_while_copied(&self, source: &Object, target: Key, copy: Meta) -> Result<()> {
         let key = source.key.clone();
-        let revision = source.record.modified;
-        if !notes_move_targets(self.node()) {
-            let unchanged =
-                vec![(key.clone(), Check::Revision(revision)), (target, Check::Revision(copy.modified))];
-            let outcome = self.transact(unchanged, vec![(key, TransactionWrite::Delete)]).await?;
-            return outcome.map(drop).map_err(|_| Error::SourceChanged);
-        }
-
         self.principal().check(Access::Change, key.as_bytes())?;
         self.principal().check(Access::Read, target.as_bytes())?;
-        let condition = Condition::Revision(revision);
+
+        let condition = Condition::Revision(source.record.modified);
         let target_condition = Condition::Revision(copy.modified);
         let delete = Operation::DeleteMoved { key, condition, target, target_condition };
         match write_result(self.commit(delete, None).await?) {
@@ -389,23 +381,14 @@ impl Handle {
     }
 }
 
-/// Builds the operation that deletes a key. It notes `moved_to` if the feature level allows that.
-pub(crate) fn delete_operation(
-    node: &Node,
-    key: Key,
-    condition: Condition,
-    moved_to: Option<Key>,
-) -> Operation {
+/// Builds the operation that deletes a key, and notes `moved_to` in its trash entry.
+pub(crate) fn delete_operation(key: Key, condition: Condition, moved_to: Option<Key>) -> Operation {
     match moved_to {
-        Some(target) if notes_move_targets(node) => {
+        Some(target) => {
             Operation::DeleteMoved { key, condition, target, target_condition: Condition::Always }
         }
-        _ => Operation::Delete { key, condition },
+        None => Operation::Delete { key, condition },
     }
-}
-
-fn notes_move_targets(node: &Node) -> bool {
-    usable_level(node) >= levels::MOVE_TARGETS
 }
 
 /// Returns the error for a write that apply has refused as `BucketFull`: `TooLarge` if the value can never

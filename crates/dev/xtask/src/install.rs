@@ -13,7 +13,7 @@ use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
 /// The commit of the previous release.
-pub const PREVIOUS: &str = "8ca9bcc";
+pub const PREVIOUS: &str = "0d907b6";
 /// The environment variable that names a directory with the previous release's packages.
 const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
 

@@ -65,11 +65,9 @@ impl SharedEndpoint {
         all.enabled()
     }
 
-    /// The values in the board's own files and flags. For an older node, these are all values in effect.
+    /// The values in the board's own files and flags.
     pub fn own(&self) -> SharedSettings {
-        self.settings
-            .as_ref()
-            .map_or_else(|| self.in_effect(), |report| report.own.clone().unwrap_or_default())
+        self.settings.as_ref().and_then(|report| report.own.clone()).unwrap_or_default()
     }
 
     /// The cluster's values, as far as this board knows them.

@@ -5,7 +5,7 @@
 //! refused, because they would exit on that log entry, and lack calls that this version takes for granted.
 
 /// The lowest feature level that a peer, or the node of a client, must support. It equals `replica::FLOOR`.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 
 /// How to upgrade a cluster whose active level is below the floor. It cannot be upgraded board by board. Of this
 /// version's backups, only a stale one works there, and only with nodes of 0.4.0 or later.

@@ -97,6 +97,12 @@ fn opens_data_of_0_10_0() {
 
 #[test]
 #[ignore = "end-to-end"]
+fn opens_data_of_0_11_0() {
+    check_release(Release { version: (0, 11), commit: "0d907b6" });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn released_login_can_be_revoked() {
     with_fixed_ports(PORTS, || block_on(revoke_login()));
 }

@@ -45,7 +45,7 @@ if [ "$(dpkg-query --show --showformat '${db:Status-Status}' rusty-kv 2>/dev/nul
     apt-get update || true
     apt_install rusty-kv || apt_install --no-install-recommends rusty-kv
 fi
-# An older package lacks this unit.
+# The board can join without this unit.
 systemctl enable --now rusty-kv-reconnect.service || true
 systemctl start rusty-kv.service
 

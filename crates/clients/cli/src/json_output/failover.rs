@@ -21,20 +21,17 @@ pub struct FailoverStatus {
 }
 
 impl FailoverStatus {
-    /// Returns the label and the report of each member that answered. The report is `None` for an older
-    /// version.
-    pub(crate) fn reports(view: &ClusterView) -> Vec<(&str, Option<&SharedEndpoint>)> {
-        let answered = view.members.iter().filter_map(|member| Some((member, member.status.as_ref()?)));
-        answered.map(|(member, status)| (member.label.as_str(), status.shared.as_ref())).collect()
+    /// Returns the label and the report of each member that answered.
+    pub(crate) fn reports(view: &ClusterView) -> Vec<(&str, &SharedEndpoint)> {
+        view.members
+            .iter()
+            .filter_map(|member| Some((member.label.as_str(), member.status.as_ref()?.shared.as_ref()?)))
+            .collect()
     }
 
     /// Combines the members' reports; `None` if no board has a shared name or address.
     pub fn of(view: &ClusterView) -> Option<FailoverStatus> {
-        let reports: Vec<(&str, &SharedEndpoint)> = FailoverStatus::reports(view)
-            .into_iter()
-            .filter_map(|(label, report)| Some((label, report?)))
-            .collect();
-
+        let reports = FailoverStatus::reports(view);
         let first_non_empty = |field: fn(&SharedEndpoint) -> &String| {
             reports.iter().map(|(_, report)| field(report)).find(|text| !text.is_empty()).cloned()
         };

@@ -167,10 +167,10 @@ impl From<Description> for StoppedNode {
             _ => None,
         };
 
-        let reach = match description.reach_index {
-            Some(index) => Reach::To { term: description.reach_term, index },
-            None if description.reaches_nowhere => Reach::Nowhere,
-            None => Reach::Unknown,
+        let reach = if description.reaches_nowhere {
+            Reach::Nowhere
+        } else {
+            Reach::reported(description.reach_term, description.reach_index)
         };
         let parse_id = |id: String| u64::from_str_radix(&id, 16).ok();
 
@@ -273,7 +273,7 @@ mod tests {
         let id = "0a".repeat(16);
         let own = parse(&format!(
             "data_dir = '/d'\nnode_name = 'pi1'\nnode_id = '00000000000000ff'\ncluster_name = \
-             'attic'\ncluster_id = '{id}'\nreach_index = 7\nnew = 1"
+             'attic'\ncluster_id = '{id}'\nreach_term = 2\nreach_index = 7\nnew = 1"
         ));
         assert_eq!(
             (own.node_id, own.reach.index(), own.cluster_id),

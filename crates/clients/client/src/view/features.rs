@@ -20,7 +20,7 @@ pub fn held_below_floor(members: &[MemberView]) -> Option<String> {
         return None;
     }
 
-    // A leader of this version raises the level at once, but one of 0.10.0 waits for the silent members.
+    // A leader of this version raises the level at once, but one of 0.11.0 waits for the silent members.
     let has_leader = super::members::leader(members).is_some();
     let holders = members.iter().filter(|member| member.is_too_old() || has_leader && member.is_silent());
     let describe = |member: &MemberView| {

@@ -151,7 +151,7 @@ impl HttpServer {
         let (key, token) = match password {
             Some((id, secret)) => {
                 let key = self.authenticate(keyring, client, &id, &secret).await?;
-                let token = SessionToken::session(&key, keyring.new_browser_login(&key).await?, now_s);
+                let token = SessionToken::session(&key, Some(keyring.new_browser_login(&key).await?), now_s);
                 (key, token)
             }
             None => {
@@ -160,8 +160,11 @@ impl HttpServer {
                     header.and_then(|header| header.strip_prefix("Bearer ")).and_then(SessionToken::read);
                 let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
                 let BrowserSession { key, token } = self.verify_token(keyring, client, link).await?;
-                let login =
-                    if token.starts_session() { keyring.new_browser_login(&key).await? } else { token.login };
+                let login = if token.starts_session() {
+                    Some(keyring.new_browser_login(&key).await?)
+                } else {
+                    token.login
+                };
                 let token = token.used(&key, login);
                 (key, token)
             }

@@ -5,8 +5,6 @@
 //! another cluster id is on the other side of one if it is *related*: this cluster has or had it as a member,
 //! it has a certificate of this cluster's authority, or its own cluster has this node as a member. Only an open
 //! cluster asks an unknown node about the last. In a closed one, a stranger would report the refused connections.
-//!
-//! A probe uses only calls that every released version answers.
 
 use std::{
     convert::identity,

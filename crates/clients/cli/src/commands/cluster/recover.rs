@@ -80,7 +80,7 @@ pub struct Survivor {
     /// The index of the last entry that a recovery there would keep; absent if unknown or nowhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reaches: Option<u64>,
-    /// The term of that entry; also absent for an older node.
+    /// The term of that entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reach_term: Option<u64>,
 }

@@ -119,13 +119,13 @@ async fn wait_until_applied(client: &Client, requested: &SharedSettings) -> Clus
 }
 
 fn endpoints(view: &ClusterView) -> impl Iterator<Item = &SharedEndpoint> {
-    FailoverStatus::reports(view).into_iter().filter_map(|(_, report)| report)
+    FailoverStatus::reports(view).into_iter().map(|(_, report)| report)
 }
 
 /// Returns the label of a board that holds `address`, if any does.
 fn holder<'a>(view: &'a ClusterView, address: &str) -> Option<&'a str> {
     let holds = |shared: &SharedEndpoint| shared.holds_address && shared.address == address;
-    FailoverStatus::reports(view).into_iter().find_map(|(board, report)| holds(report?).then_some(board))
+    FailoverStatus::reports(view).into_iter().find_map(|(board, report)| holds(report).then_some(board))
 }
 
 /// Whether no board holds the address yet, but one has a service that tries to take it.
@@ -210,9 +210,9 @@ fn report_boards(view: &ClusterView, console: &Console) {
 /// Lists the boards with values of their own. Values equal to the cluster's count too, because such a board
 /// would miss the next change.
 fn overrides(view: &ClusterView) -> Vec<BoardOverride> {
-    let boards = FailoverStatus::reports(view).into_iter().filter_map(|(board, report)| {
-        let values = report?.own().flags().iter().map(|(flag, value)| format!("{flag} {value}")).collect();
-        Some(BoardOverride { board: board.to_owned(), values })
+    let boards = FailoverStatus::reports(view).into_iter().map(|(board, report)| {
+        let values = report.own().flags().iter().map(|(flag, value)| format!("{flag} {value}")).collect();
+        BoardOverride { board: board.to_owned(), values }
     });
     boards.filter(|board| !board.values.is_empty()).collect()
 }

@@ -125,8 +125,8 @@ enum WriteKind {
 /// Calls that arrived together.
 struct CallBatch {
     now: Instant,
-    /// The timestamp of their writes; `None` if not all members support timestamps. Cached, because asking
-    /// the kernel whether the clock is synchronized takes a system call.
+    /// The timestamp of their writes. Cached, because asking the kernel whether the clock is synchronized takes
+    /// a system call.
     write_time: OnceCell<WallTime>,
     /// The writes, as requests to the engine.
     requests: Vec<Request>,
@@ -233,7 +233,7 @@ impl BatchedCalls {
                 let time = *call_batch.write_time.get_or_init(store::now);
 
                 let (WriteTarget { key, condition, session }, moved_to) = convert::parse_delete(request)?;
-                let command = batch::delete(&self.node, key, condition, moved_to, session);
+                let command = batch::delete(key, condition, moved_to, session);
                 let command = batch::with_origin(&self.caller, &write.key, time, command);
                 self.queue_write(write, command, call_batch);
             }

@@ -6,9 +6,9 @@
 //! - A browser keeps one in a cookie, which scripts cannot read and other sites cannot send.
 //! - A link can carry a short-lived one, which the browser exchanges for a cookie.
 //!
-//! From feature level 12 on, a new session gets a *login id*, and its tokens are `ID.UNTIL.USE_BY.MAC-LOGIN`.
-//! Renewals and links to other nodes keep that id, so one logout ends them all. A session that began without an
-//! id never gets one: its cookies at two nodes would get different ones, and a logout would only seem complete.
+//! A new session gets a *login id*, and its tokens are `ID.UNTIL.USE_BY.MAC-LOGIN`. Renewals and links to other
+//! nodes keep that id, so one logout ends them all. A session that began below feature level 12 has no id, and
+//! never gets one: its cookies at two nodes would get different ones, and a logout would only seem complete.
 
 use hyper::{
     HeaderMap,

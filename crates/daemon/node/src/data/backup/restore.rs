@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Actor, Command, Condition, Key, Operation, Origin, Value, levels,
+    Actor, Command, Condition, Key, Operation, Origin, Value,
     state::{self, AccessChange, AccessKey, BlobRef, Head, HeadValue, Logouts, ObjectOutcome, Outcome},
 };
 use storage::BlobHash;
@@ -19,7 +19,6 @@ use crate::{
     Error, Node,
     blobs::{is_at_peer, is_here},
     clock,
-    cluster::membership::features::require_level,
     convert::hash_of,
     data::{
         media::{StoredValue, decide},
@@ -126,8 +125,6 @@ pub async fn restore_access_key(
 ) -> Result<RestoreResult, Error> {
     let Some(logouts) = logouts else { return add_access_key(node, key).await };
 
-    // Check this first, because the key alone would log those browsers in again.
-    require_level(node, levels::LOGOUTS).await?;
     let id = key.id.clone();
     let result = add_access_key(node, key).await?;
     if result != RestoreResult::Kept {

@@ -1,15 +1,13 @@
 //! Asks the leader for the space of an upload, and answers such requests on the leader. `disk::grants` keeps the
 //! ledger.
 //!
-//! A change of leader ends no upload: if no leader answers, or one that has no ledger, the board decides by its own
-//! disk.
+//! A change of leader ends no upload: if no leader answers, the board decides by its own disk.
 
 use std::{sync::Arc, time::Duration};
 
 use proto::v1::{ClaimSpaceRequest, ClaimSpaceResponse, ClaimVerdict};
 use raft::NodeId;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Code;
 
 use crate::{Error, Node, engine::requests::member, peers::leader_connection, space::disk::grants::Claimant};
 
@@ -41,7 +39,7 @@ pub async fn ask(node: &Arc<Node>, request: ClaimSpaceRequest) -> Result<ClaimSp
 }
 
 /// Repeats the request until another node answers it as the leader. Returns `None` if this node has to decide:
-/// it leads or is stopping, or the leader lacks the call.
+/// it leads or is stopping.
 async fn ask_leader(node: &Node, request: &ClaimSpaceRequest) -> Option<ClaimSpaceResponse> {
     loop {
         let leader = member(node).ok()?.engine.status().leader;
@@ -54,7 +52,6 @@ async fn ask_leader(node: &Node, request: &ClaimSpaceRequest) -> Option<ClaimSpa
         {
             match connection.client.clone().claim_space(request.clone()).await {
                 Ok(response) => return Some(response.into_inner()),
-                Err(status) if status.code() == Code::Unimplemented => return None,
                 Err(_) => node.relay.discard(&connection),
             }
         }

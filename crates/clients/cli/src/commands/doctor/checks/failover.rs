@@ -80,10 +80,7 @@ fn check_takeover(view: &ClusterView) -> Vec<ClusterFinding> {
 fn check_settings_match(view: &ClusterView) -> Option<ClusterFinding> {
     let mut boards: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (label, report) in FailoverStatus::reports(view) {
-        boards
-            .entry(report.map_or_else(|| "an older version".into(), describe_settings))
-            .or_default()
-            .push(label);
+        boards.entry(describe_settings(report)).or_default().push(label);
     }
 
     let groups: Vec<String> =
@@ -277,10 +274,6 @@ mod tests {
             "pi3: name cams, address 10.0.0.50, HTTP port 50080, FTP port 21",
         );
         assert_warns(&facts(|n, shared| shared.name.truncate(if n == 2 { 0 } else { 4 })), "pi2: no name");
-
-        let mut mixed = facts(|_, _| {});
-        mixed.cluster.survey.as_mut().unwrap().answers[2].1.shared = None;
-        assert_warns(&mixed, "pi3: an older version");
     }
 
     #[test]

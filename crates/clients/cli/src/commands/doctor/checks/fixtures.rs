@@ -131,6 +131,7 @@ pub fn status(n: u64) -> StatusResponse {
         free_bytes: 20 * GIB,
         low_mark_bytes: GIB,
         members: (1..=3).map(member).collect(),
+        clock_ms: NOW_S * 1_000,
         port: 50051,
         closed: true,
         feature_level: rules::floor::LEVEL,

@@ -67,9 +67,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
     }
 
     let answers = facts.cluster.survey.iter().flat_map(|survey| &survey.answers);
-    // Nodes before 0.3.0 report no clock.
-    let mut boards: Vec<_> =
-        answers.map(|(_, status)| status).filter(|status| status.clock_ms != 0).collect();
+    let mut boards: Vec<_> = answers.map(|(_, status)| status).collect();
     let times_s = boards.iter().map(|board| board.clock_ms / 1_000).chain([own_s]);
     if times_s.clone().max()? - times_s.min()? <= CLOCKS_APART_MAX_S {
         return None;
@@ -302,7 +300,12 @@ mod tests {
     use crate::commands::doctor::facts::Hidden;
 
     fn findings_for(machine: MachineFacts) -> Vec<Finding> {
-        run_checks(&board(machine))
+        // The nodes agree with the machine's clock, whatever that says.
+        let now_ms = machine.clock.now_s * 1_000;
+        let mut facts = board(machine);
+        let answers = facts.cluster.survey.iter_mut().flat_map(|survey| &mut survey.answers);
+        answers.for_each(|(_, status)| status.clock_ms = now_ms);
+        run_checks(&facts)
     }
 
     /// Returns the finding that is not ok, and asserts that there is exactly one.
