@@ -1,38 +1,35 @@
 //! Reads the bytes of an upload from its data connection. Only an orderly close counts as the end of the
 //! file.
 
-use std::time::Duration;
+use std::{future::poll_fn, time::Duration};
 
 use bytes::{Bytes, BytesMut};
+use node::net::RateTimeout;
 use tokio::{
-    io::{self, AsyncReadExt as _},
+    io::{self, AsyncRead, AsyncReadExt as _},
     net::TcpStream,
-    time::{Instant, timeout},
+    time::timeout,
 };
 
 use crate::{completeness::SIGNATURE_BYTES, error::FtpError};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// How long the node waits for the next bytes.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// The lowest average rate of an upload. Only the time spent waiting for the client counts.
-const RATE_MIN_BYTES_PER_S: u64 = 1 << 10;
 /// How long a client may continue to send a rejected file. If its connection were closed at once, it might
 /// never read the reply.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads an upload in chunks, and gives up on a client that is silent or too slow.
-pub struct UploadReader {
-    socket: TcpStream,
+pub struct UploadReader<S = TcpStream> {
+    socket: S,
     buffer: BytesMut,
-    /// The total time spent waiting for the client's bytes.
-    wait_time: Duration,
+    rate_timeout: RateTimeout,
     received_bytes: u64,
 }
 
-impl UploadReader {
-    pub fn new(socket: TcpStream) -> UploadReader {
-        UploadReader { socket, buffer: BytesMut::new(), wait_time: Duration::ZERO, received_bytes: 0 }
+impl<S: AsyncRead + Unpin> UploadReader<S> {
+    pub fn new(socket: S) -> UploadReader<S> {
+        let rate_timeout = RateTimeout::for_request();
+        UploadReader { socket, buffer: BytesMut::new(), rate_timeout, received_bytes: 0 }
     }
 
     /// Returns the next chunk, or `None` at the end of the file. The first chunk has at least
@@ -40,16 +37,13 @@ impl UploadReader {
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, FtpError> {
         loop {
             self.buffer.reserve(CHUNK_BYTES);
-            let started_at = Instant::now();
-            let reading = self.socket.read_buf(&mut self.buffer);
-            let read = timeout(SILENCE_MAX, reading).await;
-            let Ok(Ok(read)) = read else { return Err(FtpError::broken()) };
-
-            self.wait_time += started_at.elapsed();
+            let read = tokio::select! {
+                biased;
+                read = self.socket.read_buf(&mut self.buffer) => read.map_err(|_| FtpError::broken())?,
+                () = poll_fn(|cx| self.rate_timeout.poll_expired(cx)) => return Err(FtpError::broken()),
+            };
+            self.rate_timeout.record_bytes(read);
             self.received_bytes += read as u64;
-            if read > 0 && is_too_slow(self.received_bytes, self.wait_time) {
-                return Err(FtpError::broken());
-            }
 
             if read == 0 || self.received_bytes >= SIGNATURE_BYTES as u64 {
                 return Ok(Some(self.buffer.split().freeze()).filter(|chunk| !chunk.is_empty()));
@@ -64,19 +58,43 @@ impl UploadReader {
     }
 }
 
-/// Returns whether an upload is below the minimum rate, after a grace period of `SILENCE_MAX`.
-fn is_too_slow(received_bytes: u64, wait_time: Duration) -> bool {
-    wait_time > SILENCE_MAX && received_bytes < wait_time.as_secs() * RATE_MIN_BYTES_PER_S
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::{
+        io::AsyncWriteExt as _,
+        time::{Instant, sleep},
+    };
+
     use super::*;
 
-    #[test]
-    fn a_client_that_trickles_is_given_up_and_a_slow_one_is_not() {
-        let slow = |received_bytes, seconds| is_too_slow(received_bytes, Duration::from_secs(seconds));
-        assert!(!slow(0, 59) && !slow(100 << 10, 99));
-        assert!(slow(60, 3_600) && slow(61 << 10, 62));
+    /// Returns after how many seconds an upload is given up that sends 10 MB at once, and then `bytes` every
+    /// `every_s` seconds; `None` if it ends in order after an hour.
+    async fn given_up_after(bytes: usize, every_s: u64) -> Option<u64> {
+        let (mut client, socket) = io::duplex(CHUNK_BYTES);
+        tokio::spawn(async move {
+            client.write_all(&vec![7; 10_000_000]).await?;
+            for _ in 0..3_600 / every_s {
+                sleep(Duration::from_secs(every_s)).await;
+                client.write_all(&vec![7; bytes]).await?;
+            }
+            io::Result::Ok(())
+        });
+
+        let start = Instant::now();
+        let mut reader = UploadReader::new(socket);
+        loop {
+            match reader.chunk().await {
+                Ok(Some(_)) => {}
+                Ok(None) => return None,
+                Err(_) => return Some(start.elapsed().as_secs()),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_trickles_is_given_up_and_a_slow_one_is_not() {
+        assert_eq!(given_up_after(1, 59).await, Some(60), "a fast start buys no time");
+        assert_eq!(given_up_after(1_024, 1).await, None);
+        assert_eq!(given_up_after(59 << 10, 59).await, None);
     }
 }

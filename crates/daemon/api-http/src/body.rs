@@ -1,7 +1,6 @@
 //! Wraps a request's body to add a timeout and peeking.
 //!
-//! Reading fails if the client is silent for a minute, or keeps sending less than 1 KiB/s (see
-//! `rate_timeout`).
+//! Reading fails if the client is silent or slow for too long; see [`RateTimeout::for_request`].
 
 use std::{
     collections::VecDeque,
@@ -12,19 +11,11 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use tokio::time::{Instant, Sleep, sleep_until};
-
-use crate::rate_timeout::RateTimeout;
-
-/// The longest wait for the next byte.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The lowest sustained rate, in bytes per second.
-const RATE_MIN_BYTES: u64 = 1 << 10;
+use node::net::RateTimeout;
 
 /// A request body that fails with `TimedOut` if it arrives too slowly.
 pub struct RequestBody<B = Incoming> {
@@ -32,21 +23,13 @@ pub struct RequestBody<B = Incoming> {
     /// Frames that `peek` has taken from `inner`. Reads return these first.
     peeked: VecDeque<io::Result<Frame<Bytes>>>,
     timeout: RateTimeout,
-    timer: Pin<Box<Sleep>>,
     is_read: Arc<AtomicBool>,
 }
 
 impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
     pub fn new(body: B) -> RequestBody<B> {
-        let timeout = RateTimeout::new(IDLE_TIMEOUT, RATE_MIN_BYTES);
         let is_read = Arc::new(AtomicBool::new(body.is_end_stream()));
-        RequestBody {
-            inner: body,
-            peeked: VecDeque::new(),
-            timeout,
-            timer: Box::pin(sleep_until(Instant::now())),
-            is_read,
-        }
+        RequestBody { inner: body, peeked: VecDeque::new(), timeout: RateTimeout::for_request(), is_read }
     }
 
     /// Returns a shared flag that is set once the body has been read to its end. The flag stays usable after
@@ -106,7 +89,7 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
         if let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(cx) {
             let frame = frame.map(|frame| frame.map_err(io::Error::other));
             let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
-            this.timeout.record_bytes(bytes.map_or(0, Bytes::len), Instant::now());
+            this.timeout.record_bytes(bytes.map_or(0, Bytes::len));
             if frame.is_none() || this.inner.is_end_stream() {
                 this.is_read.store(true, Ordering::Relaxed);
             }
@@ -114,10 +97,7 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
         }
 
         // Only time spent waiting for the client counts against the timeout.
-        if let Some(until) = this.timeout.begin_wait(Instant::now()) {
-            this.timer.as_mut().reset(until);
-        }
-        ready!(this.timer.as_mut().poll(cx));
+        ready!(this.timeout.poll_expired(cx));
         Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, "the body came too slowly"))))
     }
 

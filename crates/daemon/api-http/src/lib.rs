@@ -7,7 +7,6 @@
 //! - `s3` serves the S3 calls, and `cors` opens them to other origins.
 //! - `page` serves the web page, and [`thumbnails`] scales its pictures.
 //! - `body` and `form_reader` read request bodies, and [`parse`] has the pure parsers.
-//! - `rate_timeout` decides when a client is too slow.
 //! - `errors` maps the store's errors to those of S3, and `responses` builds and hardens responses.
 //! - `camera_refusals` records refused uploads for an alert.
 //!
@@ -17,7 +16,6 @@ mod body;
 mod cors;
 mod errors;
 mod form_reader;
-mod rate_timeout;
 mod responses;
 
 mod camera_refusals;

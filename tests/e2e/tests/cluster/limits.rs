@@ -444,9 +444,9 @@ async fn stalled_clients_time_out() {
 
         let sent = tokio::spawn(async move {
             let mut picture = Vec::new();
-            while begun.elapsed() < Duration::from_secs(36) {
+            while begun.elapsed() < Duration::from_secs(70) {
                 tokio::time::sleep(Duration::from_millis(500)).await;
-                let _gone = trickling.send(part(Part::Chunk(vec![7; 100].into()))).await;
+                let _gone = trickling.send(part(Part::Chunk(vec![7; 10].into()))).await;
                 picture.extend([1; 1_500]);
                 filming
                     .send(part(Part::Chunk(vec![1; 1_500].into())))
@@ -459,10 +459,10 @@ async fn stalled_clients_time_out() {
         });
 
         let given_up =
-            within(60, "the trickling upload ends", trickle).await.unwrap().expect_err("it was too slow");
+            within(90, "the trickling upload ends", trickle).await.unwrap().expect_err("it was too slow");
         let after = begun.elapsed().as_secs();
         assert_eq!(given_up.reason, Reason::TooSlow, "{}", given_up.message);
-        assert!((20..36).contains(&after), "{after} s");
+        assert!((50..70).contains(&after), "{after} s");
         small_upload(&third).await.expect("its permit is released");
         assert!(kv.get(b"trickle").await.unwrap().is_none());
 

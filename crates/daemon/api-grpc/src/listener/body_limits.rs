@@ -3,9 +3,8 @@
 //! Invariants:
 //! - the bytes of incomplete messages are counted over all connections. A request that exceeds the budget is
 //!   refused and never kept waiting, because requests that wait for each other's memory would wait for ever;
-//! - while the node waits for bytes, the sender must deliver at least [`RATE_MIN_BYTES`] in each [`STRETCH`]
-//!   of waiting. Time in which the node does not read, because its own disk is slow, does not count against
-//!   the sender. Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for one message.
+//! - while the node waits for bytes, the sender must keep the minimum rate of [`RateTimeout::for_request`].
+//!   Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for one message.
 
 use std::{
     pin::Pin,
@@ -14,31 +13,17 @@ use std::{
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 use bytes::Bytes;
-use node::error::not_executed;
+use node::{error::not_executed, net::RateTimeout};
 use proto::v1::Reason;
-use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_stream::Stream;
 
 use super::OpenStream;
 
-/// The fewest bytes that must arrive in one stretch. That is 1 KiB/s, a tenth of the speed of the weakest
-/// radio link.
-const RATE_MIN_BYTES: usize = 30 << 10;
-/// The waiting time over which a sender's rate is measured.
-const STRETCH: Duration = Duration::from_secs(30);
 /// Length of the prefix of each message (gRPC over HTTP/2, "Length-Prefixed-Message").
 pub const PREFIX_BYTES: usize = 5;
-
-/// The minimum that a sender must deliver in each stretch of waiting.
-#[derive(Clone, Copy, Debug)]
-pub struct MinimumRate {
-    min_bytes: usize,
-    stretch: Duration,
-}
 
 /// The memory for incomplete messages, which the requests of all clients share.
 #[derive(Clone, Debug)]
@@ -60,9 +45,7 @@ pub struct LimitedBody<B> {
     inner: B,
     framing: Framing,
     /// Enforces the minimum rate; `None` if the stream may be silent.
-    rate_meter: Option<RateMeter>,
-    /// Wakes the reader at the end of the current stretch.
-    timer: Pin<Box<Sleep>>,
+    rate_timeout: Option<RateTimeout>,
     budget: IncomingBudget,
     /// Bytes taken from the budget.
     held_bytes: usize,
@@ -79,21 +62,6 @@ struct Framing {
     missing: usize,
     /// Bytes of this message that have arrived, including its prefix; 0 between messages.
     received: usize,
-}
-
-/// How long the node has waited in this stretch, and how many bytes arrived.
-#[derive(Debug)]
-struct RateMeter {
-    rate: MinimumRate,
-    bytes: usize,
-    /// The total of this stretch's completed waits.
-    waited: Duration,
-    /// When the current wait began; `None` if the node is not waiting for the sender.
-    waiting_since: Option<Instant>,
-}
-
-impl MinimumRate {
-    pub const DEFAULT: MinimumRate = MinimumRate { min_bytes: RATE_MIN_BYTES, stretch: STRETCH };
 }
 
 impl IncomingBudget {
@@ -130,23 +98,18 @@ impl ReceivedBytes {
 }
 
 impl<B> LimitedBody<B> {
-    /// Wraps a request's body. `rate` is `None` for a stream that may be silent for as long as its client
-    /// likes.
+    /// Wraps a request's body. `rate_timeout` is `None` for a stream that may be silent for as long as its
+    /// client likes.
     pub fn new(
         inner: B,
-        rate: Option<MinimumRate>,
+        rate_timeout: Option<RateTimeout>,
         budget: IncomingBudget,
         open_stream: OpenStream,
     ) -> LimitedBody<B> {
-        let rate_meter =
-            rate.map(|rate| RateMeter { rate, bytes: 0, waited: Duration::ZERO, waiting_since: None });
-        let timer = Box::pin(sleep_until(Instant::now()));
-
         LimitedBody {
             inner,
             framing: Framing::default(),
-            rate_meter,
-            timer,
+            rate_timeout,
             budget,
             held_bytes: 0,
             discard_flag: None,
@@ -190,8 +153,8 @@ where
 
         match Pin::new(&mut this.inner).poll_next(cx) {
             Poll::Ready(Some(Ok(bytes))) => {
-                if let Some(rate_meter) = &mut this.rate_meter {
-                    rate_meter.record_bytes(bytes.len(), Instant::now());
+                if let Some(rate_timeout) = &mut this.rate_timeout {
+                    rate_timeout.record_bytes(bytes.len());
                 }
                 if let Some(received) = &this.received {
                     received.0.fetch_add(bytes.len() as u64, Ordering::Relaxed);
@@ -212,21 +175,13 @@ where
             }
             Poll::Ready(end) => Poll::Ready(end.map(|result| result.map_err(Into::into))),
             Poll::Pending => {
-                let Some(rate_meter) = &mut this.rate_meter else { return Poll::Pending };
-                loop {
-                    let now = Instant::now();
-                    let stretch_end = rate_meter.stretch_end(now);
-                    if stretch_end > now {
-                        this.timer.as_mut().reset(stretch_end);
-                        ready!(this.timer.as_mut().poll(cx));
-                    } else if !rate_meter.begin_stretch(now) {
-                        let error = not_executed(
-                            Reason::TooSlow,
-                            "the request came too slowly, or not at all; nothing was stored",
-                        );
-                        return Poll::Ready(Some(Err(tonic::Status::from(error).into())));
-                    }
-                }
+                let Some(rate_timeout) = &mut this.rate_timeout else { return Poll::Pending };
+                ready!(rate_timeout.poll_expired(cx));
+                let error = not_executed(
+                    Reason::TooSlow,
+                    "the request came too slowly, or not at all; nothing was stored",
+                );
+                Poll::Ready(Some(Err(tonic::Status::from(error).into())))
             }
         }
     }
@@ -262,31 +217,14 @@ impl Framing {
     }
 }
 
-impl RateMeter {
-    /// Counts bytes that have just arrived, which ends the current wait.
-    fn record_bytes(&mut self, bytes: usize, now: Instant) {
-        if let Some(since) = self.waiting_since.take() {
-            self.waited += now - since;
-        }
-        self.bytes += bytes;
-    }
-
-    /// Starts a wait, unless one is in progress, and returns when the stretch ends if that wait lasts.
-    fn stretch_end(&mut self, now: Instant) -> Instant {
-        *self.waiting_since.get_or_insert(now) + self.rate.stretch.saturating_sub(self.waited)
-    }
-
-    /// Starts the next stretch of waiting. Returns false if too few bytes arrived in the last one.
-    fn begin_stretch(&mut self, now: Instant) -> bool {
-        let was_fast_enough = self.bytes >= self.rate.min_bytes;
-        *self = RateMeter { rate: self.rate, bytes: 0, waited: Duration::ZERO, waiting_since: Some(now) };
-        was_fast_enough
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use tokio::{sync::mpsc, time::timeout};
+    use std::time::Duration;
+
+    use tokio::{
+        sync::mpsc,
+        time::{Instant, sleep, timeout},
+    };
     use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
     use tonic::Status;
 
@@ -297,7 +235,7 @@ mod tests {
 
     /// Creates a limited body, and the sender that feeds it.
     fn request(
-        rate: Option<MinimumRate>,
+        rate: Option<RateTimeout>,
         budget: &IncomingBudget,
     ) -> (BodySender, LimitedBody<ReceiverStream<Result<Bytes, std::io::Error>>>) {
         let (sender, bytes) = mpsc::channel(16);
@@ -319,63 +257,39 @@ mod tests {
 
     /// Returns after how many seconds a sender of this speed is cut off, if the node waits for it all the
     /// time; `None` if it lasts ten minutes.
-    fn seconds_until_cutoff(bytes_per_second: usize) -> Option<u64> {
+    async fn seconds_until_cutoff(bytes_per_second: usize) -> Option<u64> {
+        let (sender, mut limited) = request(Some(RateTimeout::for_request()), &IncomingBudget::new(1 << 20));
+        tokio::spawn(async move {
+            for _ in 0..600 {
+                sleep(Duration::from_secs(1)).await;
+                let _cut_off = sender.send(Ok(vec![0; bytes_per_second].into())).await;
+            }
+        });
+
         let started_at = Instant::now();
-        let mut rate_meter =
-            RateMeter { rate: MinimumRate::DEFAULT, bytes: 0, waited: Duration::ZERO, waiting_since: None };
-
-        (1..600).find(|second| {
-            let now = started_at + Duration::from_secs(*second);
-            let is_too_slow =
-                rate_meter.stretch_end(now - Duration::from_secs(1)) <= now && !rate_meter.begin_stretch(now);
-            rate_meter.record_bytes(bytes_per_second, now);
-            is_too_slow
-        })
-    }
-
-    #[tokio::test]
-    async fn a_request_that_trickles_is_given_up_and_a_slow_one_is_not() {
-        // Bytes that arrive at the very end of a stretch do not count for it.
-        assert_eq!(seconds_until_cutoff(RATE_MIN_BYTES / 29 + 1), None);
-        assert_eq!(seconds_until_cutoff(1_000), Some(30));
-        assert_eq!(seconds_until_cutoff(0), Some(30));
-    }
-
-    #[tokio::test]
-    async fn exactly_the_least_in_a_stretch_passes_and_a_byte_less_does_not() {
-        let rate = MinimumRate { min_bytes: RATE_MIN_BYTES, stretch: Duration::from_millis(500) };
-        for (bytes, passes) in [(RATE_MIN_BYTES, true), (RATE_MIN_BYTES - 1, false)] {
-            let (sender, mut limited) = request(Some(rate), &IncomingBudget::new(1 << 20));
-            sender.send(Ok(vec![0; bytes].into())).await.unwrap();
-            let started_at = Instant::now();
-            assert!(limited.next().await.unwrap().is_ok());
-
-            // The first poll starts the wait, so the stretch is over before the timeout below, however late
-            // both are.
-            let mut cx = Context::from_waker(std::task::Waker::noop());
-            assert!(Pin::new(&mut limited).poll_next(&mut cx).is_pending());
-            let end = if passes {
-                // It is checked again at the end of the next stretch.
-                limited.next().await
-            } else {
-                timeout(rate.stretch, limited.next()).await.expect("one stretch is enough")
-            };
-
-            assert_eq!(reason(&end.unwrap().unwrap_err()), Reason::TooSlow as i32);
-            let stretches = if passes { 2 } else { 1 };
-            assert!(started_at.elapsed() >= rate.stretch * stretches, "{:?}", started_at.elapsed());
+        loop {
+            if let Err(error) = limited.next().await? {
+                assert_eq!(reason(&error), Reason::TooSlow as i32);
+                return Some(started_at.elapsed().as_secs());
+            }
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_trickles_is_given_up_and_a_slow_one_is_not() {
+        assert_eq!(seconds_until_cutoff(1_024).await, None);
+        assert_eq!(seconds_until_cutoff(300).await, Some(84));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn time_in_which_nobody_reads_is_not_the_senders() {
-        let rate = MinimumRate { min_bytes: RATE_MIN_BYTES, stretch: Duration::from_millis(50) };
-        let (sender, mut limited) = request(Some(rate), &IncomingBudget::new(1 << 20));
+        let (sender, mut limited) = request(Some(RateTimeout::for_request()), &IncomingBudget::new(1 << 20));
         for _ in 0..5 {
             sender.send(Ok(vec![0; 1].into())).await.unwrap();
-            tokio::time::sleep(rate.stretch).await;
+            sleep(Duration::from_hours(1)).await;
             assert!(limited.next().await.unwrap().is_ok());
         }
+        assert!(timeout(Duration::from_secs(59), limited.next()).await.is_err());
     }
 
     #[tokio::test]
@@ -401,8 +315,8 @@ mod tests {
     #[tokio::test]
     async fn budget_is_shared_exactly_and_released() {
         let budget = IncomingBudget::new(1_000);
-        let (first_sender, mut first) = request(Some(MinimumRate::DEFAULT), &budget);
-        let (second_sender, mut second) = request(Some(MinimumRate::DEFAULT), &budget);
+        let (first_sender, mut first) = request(Some(RateTimeout::for_request()), &budget);
+        let (second_sender, mut second) = request(Some(RateTimeout::for_request()), &budget);
         let part = |bytes: usize| Ok(message(2_000)[..bytes].to_vec().into());
 
         first_sender.send(part(600)).await.unwrap();

@@ -38,7 +38,7 @@ use trust::Role;
 
 use super::{
     ConnectionInfo, OpenStream,
-    body_limits::{DiscardFlag, IncomingBudget, LimitedBody, MinimumRate, ReceivedBytes},
+    body_limits::{DiscardFlag, IncomingBudget, LimitedBody, ReceivedBytes},
     deadline::timeout_of,
     error_details::DetailsFormat,
     memory_budget::{ConnectionShare, MemoryBudget, SHARE_MAX_BYTES, discard, peek_prefix},
@@ -221,7 +221,7 @@ impl<S> RequestChecks<S> {
         })?;
 
         let may_be_silent = SILENT_METHODS.iter().any(|prefix| path.starts_with(prefix));
-        let rate = if may_be_silent { None } else { Some(MinimumRate::DEFAULT) };
+        let rate = if may_be_silent { None } else { Some(node::net::RateTimeout::for_request()) };
         let is_peer_request =
             matches!(caller.proven, ProvenIdentity::Node(_)) || path.starts_with(PEER_SERVICE_PREFIX);
         if BULK_METHODS.contains(&path) {

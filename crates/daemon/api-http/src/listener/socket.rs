@@ -1,7 +1,7 @@
 //! A client's socket, with a timeout for writes and a lingering close.
 //!
 //! Disconnects clients that stop reading for [`UNREAD_TIMEOUT`], or that keep reading less than
-//! [`RATE_MIN_BYTES`] a second (`rate_timeout`): the response may hold one of the few permits for
+//! [`RATE_MIN_BYTES`] a second ([`RateTimeout`]): the response may hold one of the few permits for
 //! downloads, for which others wait. Reads are timed by `hyper` and `body`, which know whether any bytes are
 //! expected.
 
@@ -12,14 +12,13 @@ use std::{
     time::Duration,
 };
 
+use node::net::RateTimeout;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
     time::{Instant, Sleep, sleep},
 };
-
-use crate::rate_timeout::RateTimeout;
 
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The lowest sustained rate, in bytes per second, while there is something to send.
@@ -35,7 +34,7 @@ const DRAIN_PAUSE: Duration = Duration::from_millis(300);
 
 pub struct TimedSocket {
     socket: TcpStream,
-    /// Times a blocked write or, after the shutdown, the client's silence.
+    /// Times the client's silence after the shutdown.
     timer: Pin<Box<Sleep>>,
     timeout: RateTimeout,
     /// The deadline for draining the client's input; `None` before the shutdown.
@@ -52,7 +51,7 @@ impl TimedSocket {
         let _ = socket.set_nodelay(true);
         let _ = set_socket_send_buffer_size(&socket, SEND_BUFFER_BYTES);
 
-        let timer = Box::pin(sleep(timeout));
+        let timer = Box::pin(sleep(DRAIN_PAUSE));
         TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), drain_until: None }
     }
 
@@ -63,14 +62,11 @@ impl TimedSocket {
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
         if let Poll::Ready(written) = written {
-            self.timeout.record_bytes(*written.as_ref().unwrap_or(&0), Instant::now());
+            self.timeout.record_bytes(*written.as_ref().unwrap_or(&0));
             return Poll::Ready(written);
         }
 
-        if let Some(until) = self.timeout.begin_wait(Instant::now()) {
-            self.timer.as_mut().reset(until);
-        }
-        ready!(self.timer.as_mut().poll(cx));
+        ready!(self.timeout.poll_expired(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }

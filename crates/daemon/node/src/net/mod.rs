@@ -2,6 +2,7 @@
 
 mod address_queues;
 mod limits;
+mod rate_timeout;
 pub mod socket;
 pub mod staggered;
 pub mod stream;
@@ -23,6 +24,7 @@ use tokio::{
 
 pub use address_queues::AddressQueues;
 pub use limits::{ConnectionLimits, ConnectionPermit};
+pub use rate_timeout::RateTimeout;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
