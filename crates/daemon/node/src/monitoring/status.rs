@@ -171,7 +171,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         allowance_bytes: node.disk.allowance.left_bytes(),
         unreported_outage_ms: node.alerts.unreported_outage().map(|time| time.as_millis() as u64),
         untold_receivers: node.alerts.untold_receivers(Instant::now()),
-        cloned_card: node.book.clones.proven(Instant::now()),
+        cloned_card: node.book.clones.proven(Instant::now()).pop(),
         split_boards: node.book.split.proven(Instant::now()),
         space: Some(node.disk.findings_to_wire()),
         custom_certificate: node.custom_certificate.status(),

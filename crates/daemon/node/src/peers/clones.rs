@@ -5,20 +5,16 @@
 //! card or restarting the node raises no false alarm, because the old process no longer answers. Nor does a
 //! second network interface: this process answers there, with its own nonce.
 
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Instant};
 
 use proto::v1::ClonedCard;
-use tokio::{net::UdpSocket, time::sleep};
+use tokio::net::UdpSocket;
 
 use super::locate::probe;
-use crate::{Node, peers::address_book::Address};
-
-/// The pause between two rounds of probes, however many announcements arrive.
-const ROUND_PAUSE: Duration = Duration::from_secs(5);
+use crate::{
+    Node,
+    peers::address_book::{Address, Unconfirmed},
+};
 
 /// Marks for probing the addresses that were announced with this node's id, except for its own.
 pub(super) fn suspect_announced_addresses(node: &Node, addresses: Vec<SocketAddr>) {
@@ -26,7 +22,7 @@ pub(super) fn suspect_announced_addresses(node: &Node, addresses: Vec<SocketAddr
     for address in addresses {
         let is_local = interfaces.iter().any(|interface| interface.ip() == address.ip());
         if !is_local || address.port() != node.config.port {
-            node.book.clones.suspect(address.into());
+            node.book.clones.suspect(address.into(), (), Instant::now());
         }
     }
 }
@@ -34,35 +30,24 @@ pub(super) fn suspect_announced_addresses(node: &Node, addresses: Vec<SocketAddr
 /// Probes the addresses where a clone is suspected, and records a confirmed one. Runs as long as the node,
 /// and sleeps while there is no suspect.
 pub async fn watch_for_clones(node: Arc<Node>) {
-    let clones = &node.book.clones;
-    loop {
-        let suspects = clones.next_round();
-        if suspects.is_empty() {
-            tokio::select! {
-                () = clones.suspected.notified() => continue,
-                () = node.stopped() => return,
-            }
-        }
-
-        for address in suspects {
-            if !probe(&node, &address).await.is_some_and(|other| node.is_cloned_by(&other)) {
-                continue;
-            }
-
-            if clones.proven(Instant::now()).is_none() {
-                log::warn!(address:%; "a copy of this board's card is running; see `rusty-kv alerts`");
-            }
-            let own_address = own_address_towards(&address, node.config.port).await.unwrap_or_default();
-            clones.confirm(
-                &address,
-                ClonedCard { own_address, other_address: address.to_string() },
-                Instant::now(),
-            );
-            break;
-        }
-
-        sleep(ROUND_PAUSE).await;
+    tokio::select! {
+        () = node.book.clones.keep_probing(|address, ()| find_clone(&node, address)) => {}
+        () = node.stopped() => {}
     }
+}
+
+/// Checks that a clone answers at `address`. Another node there refutes nothing, because a shared address moves
+/// between boards.
+async fn find_clone(node: &Arc<Node>, address: Address) -> Result<ClonedCard, Unconfirmed> {
+    if !probe(node, &address).await.is_some_and(|other| node.is_cloned_by(&other)) {
+        return Err(Unconfirmed::NoAnswer);
+    }
+
+    let own_address = own_address_towards(&address, node.config.port).await.unwrap_or_default();
+    if node.book.clones.proven(Instant::now()).is_empty() {
+        log::warn!(address:%; "a copy of this board's card is running; see `rusty-kv alerts`");
+    }
+    Ok(ClonedCard { own_address, other_address: address.to_string() })
 }
 
 /// Returns `ip:port` of this node on the route to `other`; `None` if that cannot be determined.

@@ -6,11 +6,7 @@
 //! it has a certificate of this cluster's authority, or its own cluster has this node as a member. Only an open
 //! cluster asks an unknown node about the last. In a closed one, a stranger would report the refused connections.
 
-use std::{
-    convert::identity,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{convert::identity, sync::Arc, time::Instant};
 
 use dial::Channel;
 use proto::{
@@ -22,29 +18,14 @@ use proto::{
 };
 use raft::NodeId;
 use replica::state;
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
 
 use super::dial::connect;
 use crate::{
     Member, Node,
     convert::{Identity, identity_to_wire},
     engine::requests::read_state,
-    peers::address_book::{Address, SplitClaim},
+    peers::address_book::{Address, SplitClaim, Unconfirmed},
 };
-
-/// The pause between two rounds of probes, however many claims arrive.
-const ROUND_PAUSE: Duration = Duration::from_secs(3);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Why a probe has not confirmed a suspect.
-enum Unconfirmed {
-    NoAnswer,
-    /// The claim is wrong, or is no longer true.
-    Refuted,
-}
 
 /// Marks `address` for probing if the node `other` belongs to another cluster with this cluster's name.
 /// `is_certified` is true if its connection has proven its id.
@@ -63,30 +44,10 @@ pub(super) fn is_namesake(node: &Node, cluster_name: &str, cluster_id: Option<[u
 /// Probes the suspects, and records the confirmed ones. Runs as long as the node, and sleeps while there is no
 /// suspect.
 pub async fn watch_for_split(node: Arc<Node>) {
-    let split = &node.book.split;
-    while !node.is_stopping() {
-        let suspects = split.next_round();
-        if suspects.is_empty() {
-            tokio::select! {
-                () = split.suspected.notified() => continue,
-                () = node.stopped() => return,
-            }
-        }
-
-        let mut probes = JoinSet::new();
-        for (address, claim) in suspects {
-            probes.spawn(probe_and_record(node.clone(), address, claim));
-        }
-        crate::tasks::join_all(probes).await;
-        sleep(ROUND_PAUSE).await;
-    }
-}
-
-async fn probe_and_record(node: Arc<Node>, address: Address, claim: SplitClaim) {
-    match timeout(PROBE_TIMEOUT, probe(&node, &address, claim)).await {
-        Ok(Ok(board)) => node.book.split.confirm(&address, board, Instant::now()),
-        Ok(Err(Unconfirmed::Refuted)) => node.book.split.dismiss(&address),
-        Ok(Err(Unconfirmed::NoAnswer)) | Err(_) => {}
+    let node = &*node;
+    tokio::select! {
+        () = node.book.split.keep_probing(|address, claim| async move { probe(node, &address, claim).await }) => {}
+        () = node.stopped() => {}
     }
 }
 

@@ -43,7 +43,7 @@ pub async fn check_membership(
     given: &[String],
     announced: Vec<String>,
 ) -> Result<(), Error> {
-    let clone = node.book.clones.proven(Instant::now().into_std()).map(|clone| clone.other_address);
+    let clone = node.book.clones.proven(Instant::now().into_std()).pop().map(|clone| clone.other_address);
     let mut other_cluster = None;
     for (address, answer) in identify_all(node, given.iter().cloned().chain(announced).chain(clone)).await {
         match answer {

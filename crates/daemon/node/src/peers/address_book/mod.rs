@@ -4,15 +4,13 @@ mod address;
 mod book;
 mod cache;
 mod candidate;
-mod clones;
 mod nodes;
-mod split;
 mod streams;
+mod suspects;
 
 pub use address::Address;
 pub use book::AddressBook;
 pub use cache::AddressCache;
 pub use candidate::{Origin, Speed};
-pub(crate) use clones::CloneSuspects;
-pub(crate) use split::{SplitClaim, SplitSuspects};
 pub use streams::{PeerStreams, StreamGuard};
+pub(crate) use suspects::{CloneSuspects, SplitClaim, SplitSuspects, Unconfirmed};

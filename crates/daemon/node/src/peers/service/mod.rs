@@ -209,7 +209,11 @@ impl raft_server::Raft for RaftService {
             if let Some(remote) = remote
                 && self.node.is_cloned_by(&identity)
             {
-                self.node.book.clones.suspect(SocketAddr::new(remote.ip(), identity.port).into());
+                self.node.book.clones.suspect(
+                    SocketAddr::new(remote.ip(), identity.port).into(),
+                    (),
+                    std::time::Instant::now(),
+                );
             }
             if identity.id != self.node.id
                 && !self.node.is_other_cluster(&identity.cluster_name, identity.cluster_id)
