@@ -34,7 +34,7 @@ use tokio::{
 use crate::{
     camera_picture::{CameraPicture, is_camera},
     error::Result,
-    lookups::LookupBatcher,
+    lookups::{Lookup, LookupBatcher},
     principal::{Access, Principal},
     secrets::SecretVerifier,
     upload_ids::UploadIds,
@@ -84,6 +84,12 @@ impl Store {
     pub fn handle(&self, caller: Caller) -> Handle {
         let remote = caller.remote.map(|remote| remote.ip());
         Handle::new(self, Principal::Caller(caller), remote, Instant::now(), false)
+    }
+
+    /// Starts one lookup for each key. The caller must have checked the permissions, and passed a read barrier that
+    /// began after the reads arrived.
+    pub fn look_up(&self, keys: Vec<Key>) -> Vec<Lookup> {
+        self.lookups.start(self.node.state(), keys)
     }
 }
 

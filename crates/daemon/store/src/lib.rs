@@ -12,7 +12,7 @@
 //! - **Outcomes.** The node learns of each upload that is stored, fails or hangs.
 //!
 //! gRPC's batched calls are the exception: they check permissions and submit writes themselves, and only
-//! build their commands with the module `batch`.
+//! build their commands with the module `batch`. Their reads use [`Store::look_up`].
 //!
 //! Writes are relayed to the leader, unless the client follows redirects itself ([`Handle::at_leader`]).
 //! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this
@@ -69,6 +69,7 @@ pub use download::Download;
 pub use error::{Error, Result, optional, visible};
 pub use folders::{FolderEntry, FolderIter};
 pub use handle::{Handle, Store};
+pub use lookups::Lookup;
 pub use node::data::objects::bucket_name::check_bucket_name;
 pub use node::{
     clock::now,

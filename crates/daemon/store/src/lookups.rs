@@ -8,10 +8,12 @@
 
 use std::{
     mem,
+    pin::Pin,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
+    task::{Context, Poll},
 };
 
 use node::{
@@ -48,14 +50,32 @@ struct PendingLookup {
     reply: oneshot::Sender<Result<Option<Record>, Error>>,
 }
 
+/// A lookup in progress. It yields the key's record, or `None` if the key is absent.
+pub struct Lookup(oneshot::Receiver<Result<Option<Record>, Error>>);
+
+impl PendingLookup {
+    fn new(key: Key) -> (PendingLookup, Lookup) {
+        let (reply, response) = oneshot::channel();
+        (PendingLookup { key, reply }, Lookup(response))
+    }
+}
+
+impl Future for Lookup {
+    type Output = Result<Option<Record>, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx).map(|response| response.unwrap_or_else(|_| Err(stopping())))
+    }
+}
+
 impl LookupBatcher {
     /// Looks up a key as part of the open batch. The first lookup of a batch spawns the task that serves it.
     pub async fn get(self: &Arc<Self>, node: &Arc<Node>, key: Key) -> Result<Option<Record>, Error> {
-        let (reply, response) = oneshot::channel();
-        if self.add(PendingLookup { key, reply }) == 1 {
+        let (pending, lookup) = PendingLookup::new(key);
+        if self.add(pending) == 1 {
             tokio::spawn(self.clone().serve_batch(node.clone()));
         }
-        response.await.unwrap_or_else(|_| Err(stopping()))
+        lookup.await
     }
 
     /// Adds a lookup to the open batch, and returns the batch's new size.
@@ -79,6 +99,13 @@ impl LookupBatcher {
         }
 
         self.answer(node.state(), batch);
+    }
+
+    /// Starts one lookup in `state` for each key, without a read barrier.
+    pub(crate) fn start(&self, state: Arc<dyn StateStore>, keys: Vec<Key>) -> Vec<Lookup> {
+        let (batch, lookups) = keys.into_iter().map(PendingLookup::new).unzip();
+        self.answer(state, batch);
+        lookups
     }
 
     /// Answers lookups from `state`, now or from the blocking pool.

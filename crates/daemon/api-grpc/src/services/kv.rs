@@ -71,7 +71,7 @@ impl kv_server::Kv for Services {
 
     async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Reply<BatchedCalls> {
         let caller = Caller::of(&request);
-        Ok(Response::new(BatchedCalls::new(self.node.clone(), caller, request.into_inner())))
+        Ok(Response::new(BatchedCalls::new(self.store.clone(), caller, request.into_inner())))
     }
 
     async fn list(&self, request: Request<wire::ListRequest>) -> Reply<Self::ListStream> {

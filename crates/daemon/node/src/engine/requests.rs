@@ -30,7 +30,7 @@ pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait of a [`patient_read_barrier`]: as long as that of the write behind it.
 pub const PATIENT_READ_TIMEOUT: Duration = RETRY_TIMEOUT;
-pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
+const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// How long to retry a write if its caller has set no deadline.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// No retry begins this close to the deadline, so that the caller still learns that its write was not

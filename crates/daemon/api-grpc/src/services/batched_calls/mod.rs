@@ -1,12 +1,12 @@
 //! `Kv.Calls`: many small sets, gets and deletes over one stream, as our own client library sends them.
 //!
-//! This is a second path for reads and writes. The unary calls in `kv` go through a `store::Handle`; these
-//! are authorized here, and go straight to the *engine*, which drives Raft. The client identifies a call by
+//! This is a second path for writes. The unary calls in `kv` go through a `store::Handle`; these are
+//! authorized here, and writes go straight to the *engine*, which drives Raft. The client identifies a call by
 //! its *tag*, and the stream identifies its requests to the engine by *number*.
 //!
 //! A stream is one future. The task that sends its responses polls it, and each poll takes requests, hands
-//! them to the engine and turns replies into responses. So no request needs a task, a channel or a timer of
-//! its own; requests that arrived together go to the engine together, and responses that are ready together
+//! them to the engine and turns replies into responses. So no request needs a task or a timer of its
+//! own; requests that arrived together go to the engine together, and responses that are ready together
 //! leave in one frame.
 //!
 //! Invariants:
@@ -20,7 +20,6 @@
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
 
 mod reads;
-mod timer;
 
 use std::{
     cell::OnceCell,
@@ -36,9 +35,7 @@ use node::{
     access::security::caller::Caller,
     engine::{
         ReplyTo, Request,
-        requests::{
-            READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
-        },
+        requests::{WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write},
     },
     error::{malformed, session_expired},
 };
@@ -50,20 +47,17 @@ use replica::{
     Command, Reply, WallTime,
     state::{ObjectOutcome, Outcome, bucket_of},
 };
-use store::batch;
+use store::{Store, batch};
 use tokio::{
     sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
     task::JoinSet,
-    time::{Instant, sleep},
+    time::{Instant, Sleep, sleep},
 };
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 use trust::Role;
 
-use self::{
-    reads::{PendingRead, PendingReads},
-    timer::StreamTimer,
-};
+use self::reads::{PendingRead, PendingReads, ReadBatch};
 use super::convert::{self, WriteTarget};
 
 /// The most calls in flight on one stream, including responses that the client has not read.
@@ -71,7 +65,7 @@ const CALLS_MAX: usize = 1_024;
 /// The limit on the bytes of keys and values on one stream that await their commit. Reading stops after the
 /// write that reaches it.
 const WRITES_MAX_BYTES: usize = 1 << 20;
-/// How often the deadlines are checked, and so how late one may be noticed.
+/// How often the deadlines of writes are checked, and so how late one may be noticed.
 const SWEEP_PERIOD: Duration = Duration::from_millis(250);
 /// How long a stopping node keeps reading calls already in transit, to respond that they were not executed.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(100);
@@ -79,6 +73,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(100);
 /// The responses to one client's stream of calls.
 pub struct BatchedCalls {
     node: Arc<Node>,
+    store: Store,
     caller: Caller,
     /// The client's calls; `None` once their stream has ended or failed.
     requests: Option<Streaming<CallRequest>>,
@@ -99,7 +94,8 @@ pub struct BatchedCalls {
     reads: PendingReads,
     /// The responses that are ready to be sent.
     answers: VecDeque<CallResponse>,
-    timer: StreamTimer,
+    /// Fires for the next check of the deadlines. It is polled only while writes are in flight.
+    sweep_timer: Pin<Box<Sleep>>,
     /// Ready when a stopping node no longer reads calls.
     shutdown_grace: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
@@ -130,11 +126,12 @@ struct CallBatch {
     write_time: OnceCell<WallTime>,
     /// The writes, as requests to the engine.
     requests: Vec<Request>,
-    reads: Vec<PendingRead>,
+    reads: ReadBatch,
 }
 
 impl BatchedCalls {
-    pub fn new(node: Arc<Node>, caller: Caller, requests: Streaming<CallRequest>) -> BatchedCalls {
+    pub fn new(store: Store, caller: Caller, requests: Streaming<CallRequest>) -> BatchedCalls {
+        let node = store.node().clone();
         let (reply_to, replies) = unbounded_channel();
         let shutdown_grace = {
             let node = node.clone();
@@ -147,6 +144,7 @@ impl BatchedCalls {
         BatchedCalls {
             reads: PendingReads::default(),
             node,
+            store,
             caller,
             requests: Some(requests),
             stream_error: None,
@@ -158,7 +156,7 @@ impl BatchedCalls {
             writes_bytes: 0,
             bucket_full_writes: JoinSet::new(),
             answers: VecDeque::new(),
-            timer: StreamTimer::new(),
+            sweep_timer: Box::pin(sleep(SWEEP_PERIOD)),
             shutdown_grace,
         }
     }
@@ -194,7 +192,13 @@ impl BatchedCalls {
         }
 
         let CallBatch { requests, reads, .. } = call_batch;
-        self.submit(requests, reads);
+        if !reads.is_empty() {
+            self.reads.add(self.node.clone(), reads);
+        }
+        if !requests.is_empty() {
+            let member = self.node.member().expect("only a member takes calls");
+            member.engine.inbox().requests(requests);
+        }
     }
 
     /// Authorizes and parses one call, and adds it to the batch. An error fails only this call.
@@ -239,7 +243,7 @@ impl BatchedCalls {
             }
             Some(Call::Get(request)) => {
                 let key = convert::parse_key(&request.key)?;
-                call_batch.reads.push(PendingRead { tag, key, started_at, refusal: None });
+                call_batch.reads.push((PendingRead { tag, started_at }, key));
             }
             None => return Err(malformed("a call of a kind that this node does not know")),
         }
@@ -266,52 +270,27 @@ impl BatchedCalls {
 
     /// Registers a write as pending, and adds its command to the batch.
     fn queue_write(&mut self, write: PendingWrite, command: Command, call_batch: &mut CallBatch) {
-        let (number, reply) = self.next_reply_to();
+        self.last_number += 1;
+        let number = self.last_number;
+        let reply = ReplyTo::Queue(number, self.reply_to.clone());
+
         self.writes_bytes += write.bytes;
         let camera_picture = batch::camera_picture(&self.caller, &command);
         self.writes.insert(number, PendingWrite { camera_picture, ..write });
         call_batch.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
     }
 
-    /// Allocates the number for a request to the engine, and returns it with the address for the reply.
-    fn next_reply_to(&mut self) -> (u64, ReplyTo) {
-        self.last_number += 1;
-        (self.last_number, ReplyTo::Queue(self.last_number, self.reply_to.clone()))
-    }
-
-    /// Hands the engine these requests, and one more that asks for a read index for all of `reads`.
-    fn submit(&mut self, mut requests: Vec<Request>, reads: Vec<PendingRead>) {
-        if !reads.is_empty() {
-            let (number, reply) = self.next_reply_to();
-            self.reads.add_unconfirmed(number, reads);
-            requests.push(Request::Read { reply });
-        }
-
-        if !requests.is_empty() {
-            let member = self.node.member().expect("only a member takes calls");
-            member.engine.inbox().requests(requests);
-        }
-    }
-
-    /// Handles the engine's replies: answers writes, and confirms reads or defers them to the next attempt.
+    /// Answers the writes to which the engine has replied.
     fn poll_replies(&mut self, cx: &mut Context<'_>) {
         while let Poll::Ready(Some((number, reply))) = self.replies.poll_recv(cx) {
-            match self.writes.remove(&number) {
-                Some(write) => {
-                    self.writes_bytes -= write.bytes;
-                    if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
-                        self.bucket_full_writes.spawn(explain_bucket_full(self.node.clone(), write));
-                    } else {
-                        let answer = write_response(&self.node, write.kind, reply);
-                        self.answer_write(write, answer);
-                    }
-                }
-                None => match reply {
-                    Reply::ReadNow => self.reads.confirm(number),
-                    Reply::NotExecuted(failure) => self.reads.defer(number, failure),
-                    // A reply to a write whose deadline has passed.
-                    _ => {}
-                },
+            // A write whose deadline has passed is answered already.
+            let Some(write) = self.writes.remove(&number) else { continue };
+            self.writes_bytes -= write.bytes;
+            if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
+                self.bucket_full_writes.spawn(explain_bucket_full(self.node.clone(), write));
+            } else {
+                let answer = write_response(&self.node, write.kind, reply);
+                self.answer_write(write, answer);
             }
         }
 
@@ -335,22 +314,16 @@ impl BatchedCalls {
         self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
     }
 
-    /// Fails calls whose deadline has passed, and retries refused reads. The timer is set only while calls
-    /// are in flight.
-    fn poll_timer(&mut self, cx: &mut Context<'_>) {
-        if self.timer.poll_fired(cx) {
-            self.expire(Instant::now());
-            let retries = self.reads.take_refused();
-            self.submit(Vec::new(), retries);
-        }
-
-        if self.in_flight() > 0 {
-            let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
-            self.timer.fire_within(pause, cx);
+    /// Checks the deadlines regularly, while writes are in flight.
+    fn poll_deadlines(&mut self, cx: &mut Context<'_>) {
+        while !self.writes.is_empty() && self.sweep_timer.as_mut().poll(cx).is_ready() {
+            let now = Instant::now();
+            self.expire(now);
+            self.sweep_timer.as_mut().reset(now + SWEEP_PERIOD);
         }
     }
 
-    /// Fails the writes and the unconfirmed reads whose deadline has passed.
+    /// Fails the writes whose deadline has passed.
     fn expire(&mut self, now: Instant) {
         while let Some(write) =
             self.writes.first_entry().filter(|write| write.get().started_at + WRITE_TIMEOUT <= now)
@@ -359,8 +332,6 @@ impl BatchedCalls {
             self.writes_bytes -= write.bytes;
             self.answer_write(write, Answer::Error(unconfirmed_write().into()));
         }
-
-        self.reads.expire(now, &self.node, &mut self.answers);
     }
 
     /// Returns whether the stream is over: no call is in flight, and the client has finished or the node is
@@ -386,8 +357,8 @@ impl Stream for BatchedCalls {
 
             calls.poll_requests(cx);
             calls.poll_replies(cx);
-            calls.reads.poll_lookups(cx, &calls.node, &mut calls.answers);
-            calls.poll_timer(cx);
+            calls.reads.poll(cx, &calls.store, &mut calls.answers);
+            calls.poll_deadlines(cx);
         }
 
         match calls.answers.pop_front() {
