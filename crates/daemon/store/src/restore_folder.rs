@@ -1,14 +1,9 @@
-//! Restores a folder from the trash in bounded steps, with the same choices as `trash restore`.
-//!
-//! - Each key gets back the last contents that it has lost, and nothing is replaced.
-//! - A key is skipped if those contents were moved to another bucket, and are still there.
-//! - A second run restores nothing twice.
-//! - A file that was moved and then deleted comes back under its last name only. Restoring it hides the
-//!   entries that its moves left behind, so the entries of moves wait for a second pass.
+//! Restores a folder from the trash in bounded steps, by the rules of [`rules::trash`]. Nothing is replaced, and a
+//! second run restores nothing twice.
 
 use rules::{
     TRASH_RESTORED_MAX,
-    trash::{EntryChoice, EntryState, last_lost},
+    trash::{EntryChoice, EntryState, RestoreAction, RestorePass, last_lost, restore_action},
 };
 
 use crate::{error::Result, handle::Handle, keys::bucket_of, trash::RestoreOutcome, view::View};
@@ -22,24 +17,13 @@ const READ_MAX_BYTES: usize = 1 << 20;
 /// Where the next step continues. The default is the beginning.
 #[derive(Debug, Default)]
 pub struct RestorePosition {
-    /// The second pass restores the entries of moves; the first pass restores all others.
-    is_second_pass: bool,
+    pass: RestorePass,
     /// The key and the id of the last entry that was read.
     key: Vec<u8>,
     id: u64,
-    /// The choice among the entries of `key` that were read so far.
-    choice: Choice,
-}
-
-/// What a pass does with one key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Choice {
-    #[default]
-    Nothing,
-    /// Restore the entry with this id.
-    Restore(u64),
-    /// Count the key as a file that was moved to another bucket.
-    MovedAway,
+    /// The entry that is chosen among those of `key` that were read so far, and what the pass does with it.
+    chosen_id: u64,
+    action: RestoreAction,
 }
 
 /// The result of one step.
@@ -66,11 +50,12 @@ struct Chosen {
 }
 
 impl Chosen {
-    fn add(&mut self, key: Vec<u8>, choice: Choice) {
-        match choice {
-            Choice::Nothing => {}
-            Choice::Restore(id) => self.entries.push((id, key)),
-            Choice::MovedAway => self.moved += 1,
+    /// Takes over the choice for the key of `position`, which is final.
+    fn add(&mut self, position: &mut RestorePosition) {
+        match std::mem::take(&mut position.action) {
+            RestoreAction::Nothing => {}
+            RestoreAction::Restore => self.entries.push((position.chosen_id, position.key.clone())),
+            RestoreAction::CountAsMovedAway => self.moved += 1,
         }
     }
 }
@@ -111,30 +96,33 @@ fn choose_entries(
     let mut chosen = Chosen::default();
     if entries.is_empty() {
         // The pass is over, so the choice for its last key is final.
-        let next = (!position.is_second_pass)
-            .then(|| RestorePosition { is_second_pass: true, ..Default::default() });
-        chosen.add(position.key, position.choice);
-        return Ok((chosen, next));
+        chosen.add(&mut position);
+        let second_pass = RestorePosition { pass: RestorePass::Second, ..Default::default() };
+        return Ok((chosen, (position.pass == RestorePass::First).then_some(second_pass)));
     }
 
     for entry in entries {
         // Entries are sorted by key, so a new key makes the choice for the previous one final.
         if entry.key != position.key {
-            let previous_key = std::mem::replace(&mut position.key, entry.key);
-            chosen.add(previous_key, std::mem::take(&mut position.choice));
+            chosen.add(&mut position);
+            position.key = entry.key;
         }
 
         position.id = entry.id;
-        let state = EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored };
-        position.choice = match last_lost(state) {
-            EntryChoice::ThisEntry if entry.is_moved != position.is_second_pass => Choice::Nothing,
-            // A file that was renamed before it left the bucket counts under its last name only.
-            EntryChoice::ThisEntry if entry.is_moved_away && entry.is_moved => Choice::Nothing,
-            EntryChoice::ThisEntry if entry.is_moved_away => Choice::MovedAway,
-            EntryChoice::ThisEntry => Choice::Restore(entry.id),
-            EntryChoice::Nothing => Choice::Nothing,
-            EntryChoice::AsBefore => position.choice,
+        let state = EntryState {
+            is_hidden: entry.is_hidden,
+            is_restored: entry.is_restored,
+            is_moved: entry.is_moved,
+            is_moved_away: entry.is_moved_away,
         };
+        match last_lost(state) {
+            EntryChoice::ThisEntry => {
+                position.action = restore_action(state, position.pass);
+                position.chosen_id = entry.id;
+            }
+            EntryChoice::Nothing => position.action = RestoreAction::Nothing,
+            EntryChoice::AsBefore => {}
+        }
         if chosen.entries.len() == TRASH_RESTORED_MAX {
             break;
         }
@@ -145,31 +133,22 @@ fn choose_entries(
 impl RestorePosition {
     /// Encodes the position, so that a client can send it back with its next request.
     pub fn encode(&self) -> Vec<u8> {
-        let (kind, chosen_id) = match self.choice {
-            Choice::Nothing => (0, 0),
-            Choice::Restore(id) => (1, id),
-            Choice::MovedAway => (2, 0),
-        };
-        let flags = [u8::from(self.is_second_pass), kind];
-        [&flags[..], &self.id.to_be_bytes(), &chosen_id.to_be_bytes(), &self.key].concat()
+        let flags = [self.pass as u8, self.action as u8];
+        [&flags[..], &self.id.to_be_bytes(), &self.chosen_id.to_be_bytes(), &self.key].concat()
     }
 
     /// Reverses `encode`. Returns `None` if `bytes` is malformed.
     pub fn decode(bytes: &[u8]) -> Option<RestorePosition> {
-        let (&[is_second_pass, kind], rest) = bytes.split_first_chunk()?;
+        let (&[pass, action], rest) = bytes.split_first_chunk()?;
         let (id, rest) = rest.split_first_chunk()?;
         let (chosen_id, key) = rest.split_first_chunk()?;
-        let choice = match kind {
-            0 => Choice::Nothing,
-            1 => Choice::Restore(u64::from_be_bytes(*chosen_id)),
-            2 => Choice::MovedAway,
-            _ => return None,
-        };
         Some(RestorePosition {
-            is_second_pass: is_second_pass != 0,
+            pass: *[RestorePass::First, RestorePass::Second].get(usize::from(pass))?,
             key: key.to_vec(),
             id: u64::from_be_bytes(*id),
-            choice,
+            action: *[RestoreAction::Nothing, RestoreAction::Restore, RestoreAction::CountAsMovedAway]
+                .get(usize::from(action))?,
+            chosen_id: u64::from_be_bytes(*chosen_id),
         })
     }
 }

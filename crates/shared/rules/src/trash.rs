@@ -1,8 +1,9 @@
-//! Chooses the version of a key that a restore from the trash brings back, unless the user names a time.
+//! Chooses what a restore from the trash brings back. `trash restore` and the web page both follow these rules.
 //!
-//! The choice is the last version that the key has lost. If that one has been restored already, nothing is
-//! chosen, so that a second run does not bring back an older version. `trash restore` and the web page both
-//! follow this rule.
+//! - Unless the user names a time, each key gets the last version that it has lost. If that one has been restored
+//!   already, nothing is chosen, so that a second run does not bring back an older version.
+//! - A file that was moved and then deleted comes back under its last name only.
+//! - A file that was moved to another bucket, and is still there, is skipped.
 
 /// Why a restricted login or access key cannot restore an entry.
 pub const WITHHELD: &str =
@@ -14,6 +15,10 @@ pub struct EntryState {
     /// Whether the entry's contents exist as a live file.
     pub is_hidden: bool,
     pub is_restored: bool,
+    /// Whether a move within the bucket has created the entry.
+    pub is_moved: bool,
+    /// Whether a move has taken the entry's contents to another bucket, where they are live.
+    pub is_moved_away: bool,
 }
 
 /// How an entry changes the choice that was made among the older entries of its key.
@@ -36,5 +41,41 @@ pub fn last_lost(entry: EntryState) -> EntryChoice {
         EntryChoice::Nothing
     } else {
         EntryChoice::AsBefore
+    }
+}
+
+/// A restore reads the entries twice, because the first pass changes which entries of moves are hidden: restoring a
+/// file under its last name hides them, and overwriting that file reveals them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestorePass {
+    /// Restores the entries that no move has created.
+    #[default]
+    First,
+    /// Restores the entries of moves.
+    Second,
+}
+
+/// What a pass does with the entry that was chosen for a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestoreAction {
+    #[default]
+    Nothing,
+    Restore,
+    /// Skip the entry, and count it as a file that was moved to another bucket.
+    CountAsMovedAway,
+}
+
+/// Returns what `pass` does with the chosen entry of a key.
+pub fn restore_action(chosen: EntryState, pass: RestorePass) -> RestoreAction {
+    let own_pass = if chosen.is_moved { RestorePass::Second } else { RestorePass::First };
+    if pass != own_pass {
+        RestoreAction::Nothing
+    } else if !chosen.is_moved_away {
+        RestoreAction::Restore
+    } else if chosen.is_moved {
+        // A file that was renamed before it left the bucket counts under its last name only.
+        RestoreAction::Nothing
+    } else {
+        RestoreAction::CountAsMovedAway
     }
 }

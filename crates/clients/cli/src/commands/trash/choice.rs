@@ -48,9 +48,8 @@ impl VersionChoice {
             self.gap_until = entry.gap_until.filter(|until| until.ms >= ms).or(self.gap_until);
         }
 
-        let state = EntryState { is_hidden: entry.hidden, is_restored: entry.restored };
         match selector {
-            VersionSelector::Last => match last_lost(state) {
+            VersionSelector::Last => match last_lost(state_of(&entry)) {
                 EntryChoice::ThisEntry => self.entry = Some(entry),
                 EntryChoice::Nothing => self.entry = None,
                 EntryChoice::AsBefore => {}
@@ -67,6 +66,15 @@ impl VersionChoice {
                 self.is_final = true;
             }
         }
+    }
+}
+
+pub fn state_of(entry: &TrashEntry) -> EntryState {
+    EntryState {
+        is_hidden: entry.hidden,
+        is_restored: entry.restored,
+        is_moved: entry.moved,
+        is_moved_away: entry.moved_away,
     }
 }
 

@@ -11,10 +11,11 @@
 use std::collections::BTreeMap;
 
 use proto::v1::{BucketRules, RestoredEntry, TrashEntry};
+use rules::trash::{RestoreAction, RestorePass, restore_action};
 
 use super::{
     args::RestoreTrash,
-    choice::{VersionChoice, VersionSelector},
+    choice::{VersionChoice, VersionSelector, state_of},
     dry_run::DryRun,
     entries::{TrashListing, bucket_name},
     json::RestoredFile,
@@ -175,29 +176,25 @@ impl<'a> TrashRestorer<'a> {
     }
 
     /// Restores the selected entries, and returns the summary of the first pass.
-    ///
-    /// Entries that moves created are left to a second pass, because the first changes which of them are
-    /// hidden: restoring a file under its last name hides them, and overwriting that file reveals them.
     async fn run(
         &mut self,
         entries: TrashListing<'_>,
         selector: VersionSelector,
     ) -> Result<PassSummary, Error> {
         let second_listing = entries.restarted();
-        let pass_summary = self.pass(entries, selector, false).await?;
+        let pass_summary = self.pass(entries, selector, RestorePass::First).await?;
         if pass_summary.has_moved {
-            self.pass(second_listing, selector, true).await?;
+            self.pass(second_listing, selector, RestorePass::Second).await?;
         }
         Ok(pass_summary)
     }
 
-    /// Chooses one entry per key. With `is_move_pass`, restores the chosen entries that a move created;
-    /// otherwise, restores the other chosen entries.
+    /// Chooses one entry per key, and restores the chosen entries that belong to this pass.
     async fn pass(
         &mut self,
         mut entries: TrashListing<'_>,
         selector: VersionSelector,
-        is_move_pass: bool,
+        pass: RestorePass,
     ) -> Result<PassSummary, Error> {
         let skips_moved_away = !entries.is_key() && !matches!(selector, VersionSelector::AsAt(_));
         let mut pass_summary = PassSummary::default();
@@ -209,13 +206,13 @@ impl<'a> TrashRestorer<'a> {
             // The choice for a key is complete when the next key begins, or the listing ends.
             if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
                 && let Some(chosen) = std::mem::take(&mut choice).chosen()
-                && chosen.moved == is_move_pass
             {
-                if chosen.moved_away && skips_moved_away {
-                    // A file that was renamed before it left the bucket counts under its last name only.
-                    self.tally.moved_away += u64::from(!chosen.moved);
-                } else {
-                    self.push(chosen).await?;
+                let mut state = state_of(&chosen);
+                state.is_moved_away &= skips_moved_away;
+                match restore_action(state, pass) {
+                    RestoreAction::Nothing => {}
+                    RestoreAction::Restore => self.push(chosen).await?,
+                    RestoreAction::CountAsMovedAway => self.tally.moved_away += 1,
                 }
             }
 
