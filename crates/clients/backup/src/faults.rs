@@ -15,6 +15,10 @@ pub struct Faults {
     pub descriptions: Vec<String>,
     /// The arguments of the command that ends the faults, quoted for a shell.
     repair_arguments: String,
+    /// Whether the user has to fill in the number of backups to keep.
+    is_keep_unknown: bool,
+    /// Whether the command deletes backups.
+    releases_backups: bool,
 }
 
 impl Faults {
@@ -36,11 +40,11 @@ impl Faults {
             arguments.push(format!("--prefix {}", quote(&escape(prefix))));
         }
 
+        let keep = policy.keep_for(prefix);
         if policy.is_recovered {
             let path = repository.dir().join(POLICY_FILE);
             descriptions.push(format!("{} is damaged or missing", path.display()));
-            let keep = policy.keep_for(prefix).map_or("N".into(), |keep| keep.to_string());
-            arguments.push(format!("--keep {keep}"));
+            arguments.push(format!("--keep {}", keep.map_or("N".into(), |keep| keep.to_string())));
         }
 
         let damaged = catalog.damaged.iter().map(|(name, why)| (name, why.as_str()));
@@ -61,7 +65,12 @@ impl Faults {
         }
         arguments.extend(numbers.iter().map(|number| format!("--release {number}")));
 
-        (!descriptions.is_empty()).then(|| Faults { descriptions, repair_arguments: arguments.join(" ") })
+        (!descriptions.is_empty()).then(|| Faults {
+            descriptions,
+            repair_arguments: arguments.join(" "),
+            is_keep_unknown: policy.is_recovered && keep.is_none(),
+            releases_backups: !numbers.is_empty(),
+        })
     }
 
     /// Says how to end the faults. `program` is how the user runs `rusty-kv`.
@@ -71,10 +80,10 @@ impl Faults {
              damaged, run `{program} backup {}`",
             self.repair_arguments
         );
-        if self.repair_arguments.contains(" --keep N") {
+        if self.is_keep_unknown {
             advice += ". N is how many backups to keep";
         }
-        if self.repair_arguments.contains(" --release ") {
+        if self.releases_backups {
             advice += ". --release deletes that backup's data for good; if you have a copy of its file, put \
                        that back instead";
         }

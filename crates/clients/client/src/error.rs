@@ -2,8 +2,6 @@
 
 use proto::v1::Reason;
 
-use crate::fault::RECOVERED;
-
 /// The error of a call that failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -50,7 +48,7 @@ impl Error {
     /// Returns whether `cluster recover` has replaced this client's cluster. A new client reaches the new
     /// cluster, where revisions and fencing tokens may be issued a second time.
     pub fn is_cluster_recovered(&self) -> bool {
-        self.reason == Reason::OtherCluster && self.message == RECOVERED
+        self.reason == Reason::ClusterRecovered
     }
 
     /// Wraps the error of a local file or stream; `what` describes the operation. A broken pipe becomes

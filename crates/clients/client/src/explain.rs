@@ -10,19 +10,13 @@ use rules::floor;
 
 use crate::error::{Error, Kind};
 use crate::fault::Fault;
-use crate::fault::{NodeError, RECOVERED, REVOKED};
+use crate::fault::{NodeError, RECOVERED};
 use crate::survey::Survey;
 use crate::view::{ClusterView, quorum};
+use crate::wording::{Wording, wording};
 
 /// The maximum number of addresses that one message lists.
 const LISTED_PEERS_MAX: usize = 8;
-
-const LOG_IN_ADVICE: &str = "on one of the cluster's boards, repeat the command with sudo. Or log in with a token: \
-                      `rusty-kv login TOKEN`; `sudo rusty-kv token new --client` on a board makes one";
-
-const OPEN_CLUSTER_ADVICE: &str = "add --cluster NAME to use an open cluster; to use the cluster of your login, \
-                            name one of its nodes with \
-                            --addr. `rusty-kv logout` removes a login that you no longer need";
 
 /// What a request was about, which determines the wording of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +56,7 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     match refusal {
         Some(Refusal { peer, reason, text }) => not_executed(
             format!("gave up after {seconds}: {peer}: {text}"),
-            next_step(Kind::NotExecuted, reason),
+            &next_step(Kind::NotExecuted, reason),
         )
         .because(reason),
         None => not_executed(
@@ -124,14 +118,14 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
     let (what, advice) = match request_kind {
         RequestKind::Data => ("write", next_step(Kind::Unknown, fault.reason)),
         RequestKind::Operation => {
-            ("request", "look at `rusty-kv member list`; asking for the same once more does no harm")
+            ("request", "look at `rusty-kv member list`; asking for the same once more does no harm".into())
         }
     };
 
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
     let (message, next) = match outage_error(survey) {
         Some(outage) => (format!("{sent}; {}", outage.message), format!("{advice}; {}", outage.next)),
-        None => (sent, advice.to_string()),
+        None => (sent, advice),
     };
     Error::new(Kind::Unknown, message, next).because(fault.reason)
 }
@@ -194,8 +188,12 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
         return no_answer(survey);
     }
     let outage = outage_error(survey).unwrap_or_else(|| {
-        Error::new(Kind::NotExecuted, "the leader does not answer here", "name its address with --addr")
-            .because(Reason::NoLeader)
+        Error::new(
+            Kind::NotExecuted,
+            "the leader does not answer here",
+            format!("name its address with {}", wording().addr),
+        )
+        .because(Reason::NoLeader)
     });
     with_elapsed(outage, elapsed)
 }
@@ -220,8 +218,10 @@ pub(crate) fn not_found(browse_error: Error, failures: &BTreeMap<Peer, NodeError
     // A node that locks this user out explains more than an empty browse.
     locked_out(failures).unwrap_or_else(|| {
         let message = format!("no node answers: {}; {}", describe_failures(failures), browse_error.message);
-        let next = "check power and network of the boards, and that rusty-kvd runs there; or name another node \
-                    with --addr HOST";
+        let next = format!(
+            "check power and network of the boards, and that rusty-kvd runs there; or name another node with {}",
+            wording().addr_host
+        );
         Error::new(Kind::NotExecuted, message, next)
     })
 }
@@ -230,14 +230,16 @@ pub(crate) fn not_found(browse_error: Error, failures: &BTreeMap<Peer, NodeError
 /// them. Silent nodes are ignored, because they would not admit the user either.
 pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     // A revocation is final, whatever the other nodes say.
-    if failures.values().any(|failure| matches!(failure, NodeError::LockedOut(text) if text == REVOKED)) {
-        return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN_ADVICE).because(Reason::NotAdmitted));
+    if let Some(failure) = failures.values().find(|failure| failure.is_revoked()) {
+        return Some(
+            Error::new(Kind::Rejected, failure.to_string(), log_in_advice()).because(Reason::NotAdmitted),
+        );
     }
 
     let is_locked_out = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
     let no_node_admits = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
     (is_locked_out && no_node_admits).then(|| {
-        Error::new(Kind::Rejected, describe_failures(failures), LOG_IN_ADVICE).because(Reason::Permission)
+        Error::new(Kind::Rejected, describe_failures(failures), log_in_advice()).because(Reason::Permission)
     })
 }
 
@@ -261,8 +263,8 @@ pub(crate) fn only_too_old(
     too_old.values().next().map(too_old_error)
 }
 
-/// Adds the nodes in `too_old` to the error of a request that has run out of time. They replace its cause if the
-/// other voters are too few for a quorum.
+/// Adds the nodes in `too_old` to the error of a request that has run out of time at the other nodes. They replace
+/// its cause if the other voters are too few for a quorum.
 pub(crate) fn with_too_old(mut error: Error, too_old: &BTreeMap<Peer, StatusResponse>) -> Error {
     if let Some(status) = too_old.values().next()
         && prevent_quorum(too_old)
@@ -270,11 +272,11 @@ pub(crate) fn with_too_old(mut error: Error, too_old: &BTreeMap<Peer, StatusResp
         return too_old_error(status);
     }
 
-    for status in too_old.values() {
-        let text = floor::too_old(&status.name, &status.version);
-        if !error.message.contains(&text) {
-            error.message += &format!("; {text}");
-        }
+    // A node may have answered at several addresses.
+    let by_id: BTreeMap<u64, &StatusResponse> =
+        too_old.values().map(|status| (status.node_id, status)).collect();
+    for status in by_id.values() {
+        error.message += &format!("; {}", floor::too_old(&status.name, &status.version));
     }
     error
 }
@@ -303,7 +305,7 @@ fn only_recovered(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
 
 fn recovered() -> Error {
     let next = "`rusty-kv status` shows the new cluster; start this command again to use it";
-    Error::new(Kind::Rejected, RECOVERED, next).because(Reason::OtherCluster)
+    Error::new(Kind::Rejected, RECOVERED, next).because(Reason::ClusterRecovered)
 }
 
 /// Returns an error if there are failures, and all are `NodeError::Foreign`. The first one decides the
@@ -314,26 +316,30 @@ fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     let reasons: Option<Vec<Reason>> = failures.values().map(reason).collect();
     let reason = *reasons?.first()?;
 
+    let Wording { addr, cluster, cluster_name, .. } = wording();
     let next = match reason {
         Reason::OtherCluster => {
-            "name the other cluster with --cluster, or an address of the one you mean with --addr"
+            format!("name the other cluster with {cluster}, or an address of the one you mean with {addr}")
         }
         // The client uses a login, but the node there belongs to an open cluster or to none yet.
-        Reason::Permission => OPEN_CLUSTER_ADVICE,
+        Reason::Permission => format!(
+            "add {cluster_name} to use an open cluster; to use the cluster of your login, name one of its nodes \
+             with {addr}. `rusty-kv logout` removes a login that you no longer need"
+        ),
         Reason::Removed => next_step(Kind::Rejected, reason),
-        _ => "check the port (the default is 50051), and that client and node have the same version",
+        _ => "check the port (the default is 50051), and that client and node have the same version".into(),
     };
     Some(Error::new(Kind::Rejected, describe_failures(failures), next).because(reason))
 }
 
 /// Returns the advice for an error of this kind and reason; empty if there is none.
-pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
+pub fn next_step(kind: Kind, reason: Reason) -> String {
     if kind == Kind::Unknown {
         return "it may take effect now, later or never, even after a read: repeat it only if it has a condition, \
-                or may be applied twice";
+                or may be applied twice".into();
     }
 
-    match reason {
+    let advice = match reason {
         Reason::NoRoom => {
             "delete values that are not needed, or free disk space on the nodes; `rusty-kv status` names them"
         }
@@ -343,7 +349,9 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         // This rejection means that a fixed limit is reached, and the node's message names it.
         Reason::Overloaded if kind == Kind::Rejected => "",
         Reason::Overloaded => "try again with fewer requests at a time",
-        Reason::TimedOut if kind == Kind::NotExecuted => "try again; a slow link needs a longer --timeout",
+        Reason::TimedOut if kind == Kind::NotExecuted => {
+            &format!("try again; a slow link needs a longer {}", wording().timeout)
+        }
         Reason::TooSlow => "try again over a faster connection",
         Reason::BlobMissing => "start the nodes that are down: one of them may hold the value",
         Reason::Unreadable => "try again, and look at the disk of that node: `sudo rusty-kv doctor` there",
@@ -365,12 +373,23 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         }
         _ if kind == Kind::NotExecuted => "try again",
         _ => "",
-    }
+    };
+    advice.into()
+}
+
+fn log_in_advice() -> String {
+    format!(
+        "{} with a token: `rusty-kv login TOKEN`; `sudo rusty-kv token new --client` on a board makes one",
+        wording().without_login
+    )
 }
 
 fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
-    let next = "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr; \
-                a slow link needs a longer --timeout";
+    let Wording { addr, timeout, .. } = wording();
+    let next = format!(
+        "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with {addr}; a slow \
+         link needs a longer {timeout}"
+    );
     Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", describe_failures(failures)), next)
 }
 
@@ -509,7 +528,7 @@ mod tests {
 
     #[test]
     fn recovered_board_ends_only_a_cluster_without_a_quorum() {
-        let board = || NodeError::Foreign(Reason::OtherCluster, RECOVERED.into());
+        let board = || NodeError::Foreign(Reason::ClusterRecovered, RECOVERED.into());
         let alone = failures(&[("pi1", refused()), ("pi3", board())]);
         assert!(permanent_failure(&alone).unwrap().is_cluster_recovered());
 

@@ -38,8 +38,6 @@ pub enum Effect {
     Possible,
 }
 
-/// The text of [`NodeError::LockedOut`] when a node of the login's own cluster reports a revocation.
-pub const REVOKED: &str = "this login was revoked";
 /// The text of [`NodeError::Foreign`] for the node on which `cluster recover` was run.
 pub const RECOVERED: &str =
     "`cluster recover` has replaced this cluster with a new one, which may lack the latest writes";
@@ -51,9 +49,10 @@ pub enum NodeError {
     Unreachable(String),
     /// The server at the address is not a compatible rusty-kv node, or does not belong to this cluster.
     Foreign(Reason, String),
-    /// The node belongs to a closed cluster that does not admit this user.
+    /// The node belongs to a closed cluster for which this user has no valid login.
     LockedOut(String),
-    /// The node was reached, but it refused the request, or the attempt failed.
+    /// The node was reached, but it refused the request, or the attempt failed. With `Reason::NotAdmitted`, the
+    /// user's login was revoked.
     Refused(Reason, String),
 }
 
@@ -69,7 +68,12 @@ impl Effect {
 impl NodeError {
     /// Returns whether `cluster recover` has moved this node to a new cluster.
     pub(crate) fn is_recovered(&self) -> bool {
-        matches!(self, NodeError::Foreign(_, text) if text == RECOVERED)
+        matches!(self, NodeError::Foreign(Reason::ClusterRecovered, _))
+    }
+
+    /// Returns whether a node of the login's own cluster has reported the login as revoked.
+    pub(crate) fn is_revoked(&self) -> bool {
+        matches!(self, NodeError::Refused(Reason::NotAdmitted, _))
     }
 }
 

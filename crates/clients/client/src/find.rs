@@ -26,6 +26,7 @@ use crate::error::{Error, Kind};
 use crate::explain;
 use crate::login::file::Login;
 use crate::options::Options;
+use crate::wording::wording;
 use probes::Probes;
 
 /// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
@@ -48,10 +49,6 @@ const UNKNOWN_CLUSTER_SETTLE_TIME: Duration = QUERY_TIME.saturating_add(SETTLE_T
 /// How long the choice between several logins waits for a slow link. Their clusters may all be gone, and the
 /// command may have another way in.
 const LOGIN_CHOICE_TIME_MAX: Duration = Duration::from_secs(15);
-
-/// Possible causes when mDNS shows no node.
-const NO_NODE_HINT: &str = "check that rusty-kvd runs (with --interface lo only its own machine sees it, with \
-                           --peers nobody), or name a node with --addr HOST";
 
 /// A node as it announces itself by mDNS. None of this is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -342,7 +339,20 @@ pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
     Error::new(
         Kind::Usage,
         message,
-        "say which one with --cluster NAME (or the beginning of its id), or with --addr",
+        format!(
+            "say which one with {} (or the beginning of its id), or with {}",
+            wording().cluster_name,
+            wording().addr
+        ),
+    )
+}
+
+/// Names the possible causes when mDNS shows no node.
+fn no_node_hint() -> String {
+    format!(
+        "check that rusty-kvd runs (with --interface lo only its own machine sees it, with --peers nobody), or name \
+         a node with {}",
+        wording().addr_host
     )
 }
 
@@ -356,7 +366,7 @@ fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
     Error::new(
         Kind::NotExecuted,
         message,
-        "check the name with `rusty-kv discover`, or name a node with --addr HOST",
+        format!("check the name with `rusty-kv discover`, or name a node with {}", wording().addr_host),
     )
 }
 
@@ -377,7 +387,7 @@ fn require_any(seen: Vec<Seen>, waited: Duration) -> Result<Vec<Seen>, Error> {
 }
 
 fn mdns_error(error: discovery::Error) -> Error {
-    Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT)
+    Error::new(Kind::NotExecuted, error.to_string(), no_node_hint())
 }
 
 /// Collects the nodes that announce themselves, for at most `limit`.

@@ -59,6 +59,7 @@ mod transfer;
 pub mod view;
 pub mod watch;
 mod web_port;
+mod wording;
 
 pub use address_cache::AddressCache;
 pub use admin::{
@@ -96,8 +97,13 @@ pub use view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing,
 // Only the command line needs the hidden items.
 #[doc(hidden)]
 pub use {
-    admin::alerts::local_alerts, backup::SavedValue, cluster_id::matches_cluster, fault::Effect,
-    transfer::stdio as standard, web_port::web_port_error,
+    admin::alerts::local_alerts,
+    backup::SavedValue,
+    cluster_id::matches_cluster,
+    fault::Effect,
+    transfer::stdio as standard,
+    web_port::web_port_error,
+    wording::{Wording, set_wording},
 };
 
 /// Values up to this size travel in one message and live in the database; larger ones are streamed.

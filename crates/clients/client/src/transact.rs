@@ -26,6 +26,7 @@ use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{OpenedSource, Source};
+use crate::wording::wording;
 
 /// No valid transaction is larger. A node would not even read a much larger one, and so could not tell that it had no effect.
 const REQUEST_MAX_BYTES: usize = (1 << 20) + (64 << 10);
@@ -169,8 +170,11 @@ impl Client {
         let opened = if is_large_file { None } else { Some(source.open().await?) };
         let Some(OpenedSource::Inline(value)) = opened else {
             let message = "the value is too large: with a time to live, it must have at most 64 KiB";
-            let next = "store it without --ttl, or in a bucket whose rules delete old values: `rusty-kv \
-                        bucket set NAME --keep TIME`";
+            let next = format!(
+                "store it without {}, or in a bucket whose rules delete old values: `rusty-kv bucket set NAME \
+                 --keep TIME`",
+                wording().ttl
+            );
             return Err(Error::new(Kind::Rejected, message, next).because(Reason::ValueSize));
         };
 

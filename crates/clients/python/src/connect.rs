@@ -49,7 +49,10 @@ fn login_of_user(cluster: Option<&str>) -> Result<Option<Login>, Error> {
         let describe = |login: &Login| format!("\"{}\" ({})", login.cluster_name, login.cluster_id.short());
         let clusters: Vec<String> = logins.iter().map(describe).collect();
         let message = format!("this user has logins to several clusters: {}", clusters.join(", "));
-        return Err(usage(message, "choose one with --cluster NAME, or with the beginning of its id"));
+        return Err(usage(
+            message,
+            "choose one with connect(cluster=\"NAME\"), or with the beginning of its id",
+        ));
     }
     Ok(logins.pop())
 }

@@ -12,6 +12,7 @@ pub fn is_fatal(error: &Error) -> bool {
             Reason::Permission
                 | Reason::NotAdmitted
                 | Reason::OtherCluster
+                | Reason::ClusterRecovered
                 | Reason::Removed
                 | Reason::ProtocolVersion
         ),

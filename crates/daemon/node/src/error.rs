@@ -2,18 +2,10 @@
 //! protocol maps it to its own status codes.
 
 use proto::{
-    details,
-    v1::{ErrorDetail, Outcome, Reason},
+    details, pinned_messages,
+    v1::{Cause, ErrorDetail, Outcome, Reason},
 };
 use tonic::Code;
-
-/// The message of [`space_reserved`].
-const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
-     cameras can go on; delete files of other buckets, use larger disks, or lower `--max` of such a bucket if \
-     `rusty-kv bucket list` shows that it is large";
-/// The message of [`over_budget`].
-const OVER_BUDGET: &str = "the disks are full, and an upload that does not announce its size may displace only a tenth \
-     of the pictures; send the file with `rusty-kv upload KEY FILE`, which announces it";
 
 /// The failure of a request. The free functions of this module construct it.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -71,7 +63,15 @@ impl Error {
         };
 
         detail.message = status.message().to_owned();
+        if detail.cause() == Cause::Unspecified {
+            detail.set_cause(pinned_messages::cause_of(&detail.message));
+        }
         Some(Error { kind, detail: Box::new(detail) })
+    }
+
+    pub fn with_cause(mut self, cause: Cause) -> Error {
+        self.detail.set_cause(cause);
+        self
     }
 
     /// Prefixes the message with the field of the request that has caused this error.
@@ -92,6 +92,10 @@ impl Error {
         self.detail.reason()
     }
 
+    pub fn cause(&self) -> Cause {
+        self.detail.cause()
+    }
+
     pub fn message(&self) -> &str {
         &self.detail.message
     }
@@ -99,7 +103,7 @@ impl Error {
     /// Whether this is [`space_reserved`], [`over_budget`] or [`room_in_use`], which are no fault of a board, and
     /// name none. It may come from a peer.
     pub fn is_space_reserved(&self) -> bool {
-        self.reason() == Reason::RoomInUse || [SPACE_RESERVED, OVER_BUDGET].contains(&self.message())
+        self.reason() == Reason::RoomInUse || self.cause() == Cause::SpaceReserved
     }
 
     /// The error as it is sent to gRPC clients and peers.
@@ -232,12 +236,12 @@ pub fn exceeds_bucket(max_bytes: u64, refuses: bool) -> Error {
 
 /// A write would take the working space of the buckets that delete their oldest values.
 pub fn space_reserved() -> Error {
-    not_executed(Reason::NoRoom, SPACE_RESERVED)
+    not_executed(Reason::NoRoom, pinned_messages::SPACE_RESERVED).with_cause(Cause::SpaceReserved)
 }
 
 /// An upload of unknown size would evict more than such uploads may.
 pub fn over_budget() -> Error {
-    not_executed(Reason::NoRoom, OVER_BUDGET)
+    not_executed(Reason::NoRoom, pinned_messages::OVER_BUDGET).with_cause(Cause::SpaceReserved)
 }
 
 /// Running uploads hold the space that an upload needs, and it returns when they succeed.
@@ -281,6 +285,16 @@ mod tests {
             assert_eq!(relayed.detail(), error.detail());
             assert_eq!(tonic::Status::from(relayed).code(), code);
         }
+    }
+
+    #[test]
+    fn cause_survives_other_words_and_a_peer_of_0_11_0() {
+        let from_peer = |error: Error| Error::from_peer(&error.into()).unwrap();
+        for error in [space_reserved(), over_budget()] {
+            assert!(from_peer(error.clone().in_field("key")).is_space_reserved());
+            assert!(from_peer(error.with_cause(Cause::Unspecified)).is_space_reserved());
+        }
+        assert!(!from_peer(not_executed(Reason::NoRoom, "the disk is full")).is_space_reserved());
     }
 
     #[test]

@@ -73,8 +73,7 @@ mod tests {
             message: "node 7 leads".into(),
             leader_id: 7,
             leader_address: "192.0.2.7:50051".into(),
-            session_index: 0,
-            begin_after: 0,
+            ..ErrorDetail::default()
         }
     }
 

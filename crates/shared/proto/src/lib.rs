@@ -3,6 +3,8 @@
 
 pub mod details;
 pub mod failover;
+#[doc(hidden)]
+pub mod pinned_messages;
 pub mod settings;
 
 /// Version 1 of the wire protocol. Generated: nothing is written by hand here.

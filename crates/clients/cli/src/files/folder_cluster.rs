@@ -157,7 +157,7 @@ async fn is_stored_login_accepted(client: &Client, logins: &Logins) -> bool {
 /// Returns whether the error means that no node has answered, or only nodes of other clusters.
 fn is_away(error: &Error) -> bool {
     match error.reason {
-        Reason::OtherCluster | Reason::Permission => true,
+        Reason::OtherCluster | Reason::ClusterRecovered | Reason::Permission => true,
         Reason::NoLeader => false,
         _ => error.kind == Kind::NotExecuted,
     }

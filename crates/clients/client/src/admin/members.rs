@@ -24,6 +24,7 @@ use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::fault::{Effect, Fault};
+use crate::wording::wording;
 
 /// How often `node_at` looks at a dial that is overdue.
 const DIAL_POLL_PERIOD: Duration = Duration::from_millis(50);
@@ -127,8 +128,11 @@ impl Client {
 
     /// Connects to one particular node by trying its addresses in order. If all fail, returns the last error.
     pub(crate) async fn node_at(&self, addresses: &[String], deadline: Instant) -> Result<Arc<Node>, Error> {
-        let mut last_error =
-            Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
+        let mut last_error = Error::new(
+            Kind::NotExecuted,
+            "no address of it is known",
+            format!("name it with {}", wording().addr_host),
+        );
         let peers = addresses.iter().filter_map(|address| address.parse::<Peer>().ok());
         let mut queue: VecDeque<(Peer, Option<Dial>)> = peers.map(|peer| (peer, None)).collect();
 

@@ -21,6 +21,7 @@ use crate::login::admission::{local, local_status};
 use crate::meta::{Meta, WallTime, mtime_from_wire};
 use crate::options::Options;
 use crate::transfer::sink::Sink;
+use crate::wording::wording;
 use crate::{Progress, explain};
 
 /// The size limit for a response, which allows for a page of keys with long values and headers.
@@ -179,9 +180,8 @@ impl Snapshot {
         let name = &node.identity.cluster_name;
         if !matches_cluster(options.cluster.as_deref(), name, node.cluster()) {
             let message = format!("the node of this board belongs to cluster \"{name}\"");
-            return Err(
-                Error::new(Kind::Rejected, message, "leave out --cluster").because(Reason::OtherCluster)
-            );
+            return Err(Error::new(Kind::Rejected, message, format!("leave out {}", wording().cluster))
+                .because(Reason::OtherCluster));
         }
 
         // The client needs no addresses, because all reads go to `node`.
@@ -195,7 +195,9 @@ impl Snapshot {
         let (head, _stream) = opening.await.map_err(|fault| {
             let error = explain::refusal(&node.peer, &fault);
             match fault.reason {
-                Reason::TimedOut => Error { next: "allow more time with --timeout".into(), ..error },
+                Reason::TimedOut => {
+                    Error { next: format!("allow more time with {}", wording().timeout), ..error }
+                }
                 _ => error,
             }
         })?;

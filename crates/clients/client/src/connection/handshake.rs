@@ -20,7 +20,7 @@ use crate::connection::dropouts::Dropouts;
 use crate::connection::liveness::PING_INTERVAL;
 use crate::connection::network::{ConnectRequest, Network, SocketMeter};
 use crate::connection::node::{Node, WINDOW_BYTES};
-use crate::fault::{Effect, Fault, NodeError, REVOKED};
+use crate::fault::{Effect, Fault, NodeError};
 use crate::login::file::Login;
 
 /// How long a ping may wait behind data. A waiting request notices a dead node long before.
@@ -92,7 +92,7 @@ fn identify_error(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
         Reason::Removed => NodeError::Foreign(fault.reason, fault.message),
-        Reason::NotAdmitted => NodeError::LockedOut(REVOKED.into()),
+        Reason::NotAdmitted => NodeError::Refused(fault.reason, "this login was revoked".into()),
         Reason::ProtocolVersion => NodeError::Foreign(
             fault.reason,
             format!("is not a rusty-kv node this version can talk to ({})", fault.message),

@@ -381,7 +381,7 @@ impl PoolState {
     fn track_members(&mut self, id: ClusterId, identity: &StatusResponse) -> Result<(), NodeError> {
         let is_own = self.cluster == Some(id);
         if !is_own && self.name == identity.cluster_name && self.members.contains(&identity.node_id) {
-            return Err(NodeError::Foreign(Reason::OtherCluster, RECOVERED.into()));
+            return Err(NodeError::Foreign(Reason::ClusterRecovered, RECOVERED.into()));
         }
         if is_own && !identity.members.is_empty() {
             self.name.clone_from(&identity.cluster_name);
@@ -418,7 +418,8 @@ async fn open(pool: &Weak<Pool>, peer: &Peer, lane: usize, dial: &Dial) -> Resul
     .await;
 
     let pool = upgrade()?;
-    if let (Err(NodeError::LockedOut(_)), Some(login)) = (&node, &pool.login)
+    if let (Err(failure), Some(login)) = (&node, &pool.login)
+        && (failure.is_revoked() || matches!(failure, NodeError::LockedOut(_)))
         && let Some(new) = login.replace_local().await?
     {
         node = dial::race(|| {

@@ -459,7 +459,9 @@ impl Retry {
         let mut error = match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
             None => {
-                let error = explain::gave_up(&self.failures, &survey, self.limit.waited(Instant::now()));
+                let mut failures = self.failures.clone();
+                failures.retain(|peer, _| !self.too_old.contains_key(peer));
+                let error = explain::gave_up(&failures, &survey, self.limit.waited(Instant::now()));
                 explain::with_too_old(error, &self.too_old)
             }
         };

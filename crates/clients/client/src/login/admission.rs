@@ -23,6 +23,7 @@ use trust::{KeyPair, Token};
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::login::file::Login;
+use crate::wording::wording;
 
 /// How long a round waits for the next connection. Slower dials go on during the later rounds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -90,7 +91,11 @@ impl<'a> Applicant<'a> {
         let csr = key.csr().map_err(key_error)?;
         let last_error = match peers {
             [peer] => unreachable(peer, "no answer"),
-            _ => Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST"),
+            _ => Error::new(
+                Kind::NotExecuted,
+                "no node answers",
+                format!("name one with {}", wording().addr_host),
+            ),
         };
         Ok(Applicant {
             token,
@@ -193,8 +198,7 @@ impl<'a> Applicant<'a> {
                     (unreachable(peer, "it was removed from its cluster itself"), None)
                 }
                 reason if is_final(reason) => {
-                    // The node's advice is the same for boards, whose tokens do not work here.
-                    let message = fault.message.replace("token new`", "token new --client`");
+                    let message = proto::pinned_messages::with_client_advice(&fault.message);
                     (Error::new(Kind::Rejected, message, "").because(reason), None)
                 }
                 reason => (Error::new(Kind::NotExecuted, fault.message, "try again").because(reason), None),
@@ -224,7 +228,11 @@ async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnectio
         Cause::NotTls => {
             let message =
                 format!("{peer}: it belongs to an open cluster, where nobody needs a login, or to none yet");
-            Error::new(Kind::NotExecuted, message, "name a node of the token's cluster with --addr HOST")
+            Error::new(
+                Kind::NotExecuted,
+                message,
+                format!("name a node of the token's cluster with {}", wording().addr_host),
+            )
         }
         cause => unreachable(&peer, &cause.to_string()),
     })?;
@@ -232,7 +240,11 @@ async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnectio
 }
 
 fn unreachable(peer: &Peer, why: &str) -> Error {
-    Error::new(Kind::NotExecuted, format!("{peer}: {why}"), "name another node with --addr HOST")
+    Error::new(
+        Kind::NotExecuted,
+        format!("{peer}: {why}"),
+        format!("name another node with {}", wording().addr_host),
+    )
 }
 
 fn other_cluster_error(peer: &Peer) -> Error {

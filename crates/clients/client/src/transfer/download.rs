@@ -26,6 +26,7 @@ use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, mtime_from_wire};
 use crate::transfer::sink::Sink;
+use crate::wording::wording;
 
 /// How long a node may send nothing of a value before the download moves to another node.
 const PATIENCE: Patience = Patience::Brief(Duration::from_secs(10));
@@ -195,7 +196,10 @@ impl Download<'_, '_> {
         if *actual.as_bytes() != self.hash {
             let expected = blake3::Hash::from_bytes(self.hash);
             let message = format!("the bytes received have the hash {actual}, not {expected}");
-            let next = "do not use what was written; try again, perhaps from another node with --addr";
+            let next = format!(
+                "do not use what was written; try again, perhaps from another node with {}",
+                wording().addr
+            );
             return Err(Error::new(Kind::Verification, message, next).because(Reason::HashMismatch));
         }
         self.sink.commit().await

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How the file `suspect` begins if the node only lacks entries. Any other text but that of a node that leaves, even
-/// a damaged one, means that its state may differ from that of the other members.
+/// a damaged one, means that its state may differ from that of the other members. Both texts are stored formats.
 pub const SUSPECT_FOR_LOST_ENTRIES: &str = "the disk has lost entries";
 
 const PAGE_ITEMS: usize = 4_096;

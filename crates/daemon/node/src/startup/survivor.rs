@@ -280,6 +280,7 @@ mod tests {
     fn storage_tells_lost_entries_from_a_diverged_state() {
         let only_lacks_entries =
             |reason: SuspectReason| reason.to_string().starts_with(storage::SUSPECT_FOR_LOST_ENTRIES);
+        assert_eq!(storage::SUSPECT_FOR_LOST_ENTRIES, "the disk has lost entries", "released files begin so");
         assert!(only_lacks_entries(SuspectReason::Forgot { durable: 1 }));
         assert!(only_lacks_entries(SuspectReason::OldCopy { witness: raft::NodeId(2) }));
         assert!(!only_lacks_entries(SuspectReason::StateDiffers { index: 1 }));

@@ -15,12 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     args::Mirror,
-    copy::{
-        audit::Audit,
-        bucket::{is_outside_bucket, lacks_expected_files},
-        check_error::CheckError,
-        worker::MirrorWorker,
-    },
+    copy::{audit::Audit, bucket::lacks_expected_files, check_error::CheckError, worker::MirrorWorker},
     election::{Candidate, Tenure},
     remote::{Remote, is_refused, refused_pause},
     settings::settings_of,
@@ -121,11 +116,16 @@ impl<'a> MainLoop<'a> {
             pause = match outcome {
                 Ok(ReleaseReason::Stopped) => return Ok(()),
                 Ok(ReleaseReason::MarkerFound) => Duration::ZERO,
-                Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
+                Err(error)
+                    if matches!(
+                        error.reason,
+                        Reason::Permission | Reason::OtherCluster | Reason::ClusterRecovered
+                    ) =>
+                {
                     return Err(error);
                 }
                 // Without a bucket the mirror has no alert, but `doctor` names a unit that fails.
-                Err(error) if is_outside_bucket(&error) => return Err(error),
+                Err(error) if error.reason == Reason::NoBucket => return Err(error),
                 Err(error) => {
                     self.report(&error);
                     retry_pause(&error, failing_since.get_or_insert_with(Instant::now).elapsed())

@@ -42,9 +42,33 @@ const CSR_MAX_BYTES: usize = 8 << 10;
 /// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
 /// the new authority may connect to any node.
 const AUTHORITY_SPREAD_TIME: Duration = Duration::from_secs(5);
-pub(super) const TOKEN_UNKNOWN: &str = "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token new` makes one";
-const TOKEN_USED_UP: &str = "this token is used up; `rusty-kv token new` makes another";
-const TOKEN_EXPIRED: &str = "this token has expired; `rusty-kv token new` makes another";
+
+/// Why a token admits nobody.
+#[derive(Clone, Copy)]
+enum TokenFault {
+    Unknown,
+    Revoked,
+    UsedUp,
+    Expired,
+}
+
+impl TokenFault {
+    /// Returns the refusal, with the command that makes a token for this kind of applicant.
+    fn refusal(self, is_client: bool) -> Error {
+        let command = if is_client { "rusty-kv token new --client" } else { "rusty-kv token new" };
+        let state = match self {
+            TokenFault::Unknown => {
+                let state = "is not known here: it was revoked or belongs to another cluster";
+                let message = format!("this token {state}; `{command}` makes one");
+                return not_admitted(message).with_cause(wire::Cause::TokenUnknown);
+            }
+            TokenFault::Revoked => "was revoked",
+            TokenFault::UsedUp => "is used up",
+            TokenFault::Expired => "has expired",
+        };
+        not_admitted(format!("this token {state}; `{command}` makes another"))
+    }
+}
 
 /// The authorities that sign certificates, and the cluster that they sign for.
 pub struct Signer {
@@ -119,16 +143,17 @@ pub async fn admit(
     check_rate_limit()?;
 
     read_barrier(node).await?;
+    let is_client = matches!(request.who, Some(Applicant::Client(_)));
     let Some(token) = proven_token()? else {
         admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
         node.tls.record_refusal(remote.ip(), "a wrong token");
-        return Err(not_admitted(TOKEN_UNKNOWN));
+        return Err(TokenFault::Unknown.refusal(is_client));
     };
     if token.uses_left == Some(0) && !token_uses.contains(&token.id, &request.csr) {
-        return Err(not_admitted(TOKEN_USED_UP));
+        return Err(TokenFault::UsedUp.refusal(is_client));
     }
     if token.expires.is_some_and(|expires| expires <= cluster_time::now(node)) {
-        return Err(not_admitted(TOKEN_EXPIRED));
+        return Err(TokenFault::Expired.refusal(is_client));
     }
 
     match (request.who, &token.grants) {
@@ -144,7 +169,7 @@ pub async fn admit(
             TokenGrant::Client { role, prefix } | TokenGrant::NamedClient { role, prefix, .. },
         ) => {
             let role = stored_role(*role).map_err(|error| unreadable(&error))?;
-            use_token(node, &mut token_uses, &token.id, &request.csr).await?;
+            use_token(node, &mut token_uses, &token.id, &request.csr, is_client).await?;
 
             let signer = signer(node)?;
             let grant = Grant { role, prefix: prefix.clone() };
@@ -206,7 +231,7 @@ async fn admit_node(
     // This comes before the token is used: another membership change may be in progress, and a failure because
     // of that must not use up a token for one board.
     add_learner(node, identity.id, identity.level, as_voter, &address).await?;
-    use_token(node, token_uses, token, csr).await?;
+    use_token(node, token_uses, token, csr, false).await?;
 
     let signer = signer(node)?;
     let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(identity.id.0) };
@@ -366,20 +391,30 @@ async fn use_token(
     token_uses: &mut CountedTokenUses,
     id: &[u8; 8],
     csr: &[u8],
+    is_client: bool,
 ) -> Result<(), Error> {
     if token_uses.contains(id, csr) {
         return Ok(());
     }
 
     match trust_state::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
-        TrustOutcome::TokenExpired => Err(not_admitted(TOKEN_EXPIRED)),
-        TrustOutcome::TokenUsedUp => Err(not_admitted(TOKEN_USED_UP)),
-        TrustOutcome::TokenUnknown => {
-            Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
-        }
+        TrustOutcome::TokenExpired => Err(TokenFault::Expired.refusal(is_client)),
+        TrustOutcome::TokenUsedUp => Err(TokenFault::UsedUp.refusal(is_client)),
+        TrustOutcome::TokenUnknown => Err(TokenFault::Revoked.refusal(is_client)),
         _ => {
             token_uses.insert(id, csr);
             Ok(())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_token_is_refused_in_the_words_that_boards_of_0_11_0_match() {
+        assert_eq!(TokenFault::Unknown.refusal(false).message(), proto::pinned_messages::TOKEN_UNKNOWN);
+        assert!(TokenFault::Unknown.refusal(true).message().contains("`rusty-kv token new --client`"));
     }
 }

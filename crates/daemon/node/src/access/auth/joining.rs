@@ -25,7 +25,7 @@ use tokio::{
 use tonic::transport::Endpoint;
 use trust::{KeyPair, Token};
 
-use super::{admission::TOKEN_UNKNOWN, membership_check::check_membership};
+use super::membership_check::check_membership;
 use crate::{
     Error, Node,
     access::security::credentials::NodeCredentials,
@@ -235,7 +235,7 @@ async fn obtain_credentials(
                     let detail = status.detail();
                     met_a_member |= detail.reason() != Reason::UnknownNode;
                     match detail.reason() {
-                        Reason::NotAdmitted if !is_given && status.message() == TOKEN_UNKNOWN => {
+                        Reason::NotAdmitted if !is_given && status.cause() == wire::Cause::TokenUnknown => {
                             unknown_at.insert(address, status.clone());
                         }
                         Reason::NotAdmitted

@@ -21,7 +21,6 @@ use tokio::{
 use trust::{KeyPair, Token};
 
 use super::{
-    admission::TOKEN_UNKNOWN,
     joining::{CANDIDATES_MAX, ROUND_PAUSE, ROUNDS, call_admit, connect, parse_token, search},
     summary::summarize,
 };
@@ -170,7 +169,7 @@ fn rank(error: &Error) -> u8 {
     match error.reason() {
         Reason::UnknownNode => 0,
         Reason::NotLeader | Reason::NoLeader | Reason::LeaderChanged | Reason::TimedOut => 1,
-        Reason::NotAdmitted if error.message() == TOKEN_UNKNOWN => 2,
+        Reason::NotAdmitted if error.cause() == wire::Cause::TokenUnknown => 2,
         _ => 3,
     }
 }

@@ -99,7 +99,9 @@ pub(super) fn turned_away_error(survey: &Survey, nodes: &[OldMember], own: &Stop
         | NodeError::Foreign(Reason::Permission, _)
         | NodeError::Refused(Reason::Unformed, _) => false,
         // Such a node does not say who it is, and a member may have a new address.
-        NodeError::LockedOut(_) => !silent_ids.is_empty() || own.members.is_empty(),
+        NodeError::LockedOut(_) | NodeError::Refused(Reason::NotAdmitted, _) => {
+            !silent_ids.is_empty() || own.members.is_empty()
+        }
         NodeError::Foreign(..) | NodeError::Refused(..) => own
             .others
             .iter()

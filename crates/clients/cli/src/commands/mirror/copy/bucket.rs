@@ -4,9 +4,7 @@
 use proto::v1::{Bucket, WhenFull};
 
 use crate::terminal::{escape::escape, quote::quote};
-use client::{Client, Error, Kind};
-
-const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
+use client::{Client, Error, Kind, Reason};
 
 /// Returns whether any key in the cluster begins with `prefix`.
 pub async fn has_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
@@ -29,7 +27,8 @@ pub async fn lacks_expected_files(client: &Client, prefix: &[u8]) -> Result<bool
 }
 
 /// Returns whether the prefix names a bucket that does not exist yet, like `kept` until a picture is kept.
-/// Fails if that prefix has keys already, because they would have no copy while the mirror waits.
+/// Fails with `Reason::NoBucket` if that prefix has keys already, because they would have no copy while the
+/// mirror waits.
 pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     let Some(name) = whole_bucket(prefix) else { return Ok(false) };
 
@@ -42,16 +41,12 @@ pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     if has_keys {
         return Err(Error::new(
             Kind::Rejected,
-            format!("{} {OUTSIDE_BUCKET}", escape(prefix)),
+            format!("{} has keys, but is no bucket, so the mirror cannot copy them", escape(prefix)),
             format!("make it one, with its keys: sudo rusty-kv bucket create {}", quote(&escape(name))),
-        ));
+        )
+        .because(Reason::NoBucket));
     }
     Ok(true)
-}
-
-/// Whether this is the error of [`is_awaited`].
-pub fn is_outside_bucket(error: &Error) -> bool {
-    error.message.ends_with(OUTSIDE_BUCKET)
 }
 
 /// Returns the bucket's name if the prefix covers a whole bucket, and `None` for a folder in one.

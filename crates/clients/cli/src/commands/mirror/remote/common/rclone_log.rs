@@ -7,10 +7,7 @@ use std::{collections::HashMap, path::Path, process::Output};
 use serde::Deserialize;
 
 use crate::terminal::text::clean;
-use client::{Error, Kind};
-
-/// The start of every `remote_error` message, by which `is_remote_error` recognizes one.
-const REMOTE_FAILS: &str = "the remote fails";
+use client::{Error, Kind, Reason};
 
 /// The files to send: all in a local folder, under their paths within it, or one that is read from a URL.
 #[derive(Clone, Copy)]
@@ -141,11 +138,11 @@ impl RcloneResult {
 
 /// Wraps a message about the remote in an error that is safe to retry.
 pub fn remote_error(why: &str) -> Error {
-    Error::new(Kind::NotExecuted, format!("{REMOTE_FAILS}: {why}"), "")
+    Error::new(Kind::NotExecuted, format!("the remote fails: {why}"), "").because(Reason::MirrorRemote)
 }
 
 pub fn is_remote_error(error: &Error) -> bool {
-    error.message.starts_with(REMOTE_FAILS)
+    error.reason == Reason::MirrorRemote
 }
 
 /// Returns whether a firewall may have refused the connection, or may count it as a failed login.
