@@ -4,7 +4,7 @@
 //! - Debian's own Rust compiler is used. The machine's toolchains are not changed, because rustup is never
 //!   run; see `packaging/cross/shim`.
 //! - That compiler, `rustc-web`, is version 1.96. So the packages are built with `--ignore-rust-version`, and
-//!   the programs and xtask must compile with it, which the default test stages do not check.
+//!   the programs and xtask must compile with it, which clippy checks with the `msrv` in clippy.toml.
 //! - It comes from Debian's security archive, which is maintained until 30 June 2028. After that, `cross` and
 //!   the Dockerfile need an image of Debian 13, whose programs do not run on Debian 12.
 //! - The containers have no network, and what they write belongs to the user, also with a rootless engine.
