@@ -14,6 +14,7 @@ mod first_steps;
 mod floods;
 mod formation;
 mod full_transfer;
+mod link_local;
 mod mdns_spoofing;
 mod membership;
 mod partitions;
