@@ -112,8 +112,7 @@ impl OldValues {
 
     /// Counts the saved value of `record`, if it is old.
     pub fn record_saved(&self, record: &BackupRecord) {
-        // A node that reports no revisions sends 0. Its values may be new.
-        if (1..=self.first_revision).contains(&record.modify_revision) {
+        if record.modify_revision <= self.first_revision {
             self.saved.fetch_add(1, Ordering::Relaxed);
         }
     }

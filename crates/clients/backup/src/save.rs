@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn value_is_old_up_to_the_first_snapshot_unless_its_revision_is_unknown() {
-        for (modify_revision, expected) in [(0, 0), (1, 1), (70, 1), (71, 0)] {
+        for (modify_revision, expected) in [(1, 1), (70, 1), (71, 0)] {
             let old_values = OldValues::new(70);
             old_values.record_saved(&BackupRecord { modify_revision, ..BackupRecord::default() });
             assert_eq!(old_values.saved(), expected, "{modify_revision}");

@@ -1,7 +1,7 @@
 //! Reads the identity and the peers of this machine's stopped node from its data directory.
 //!
-//! - Only `rusty-kvd` reads its own data, so it is asked with `--describe-data`. If it does not know this
-//!   option, or does not exist, most of this stays unknown, which is not an error.
+//! - Only `rusty-kvd` reads its own data, so it is asked with `--describe-data`. If it fails or does not
+//!   exist, most of this stays unknown, which is not an error.
 //! - `peers.toml`, in which the node keeps the addresses of the others, is read here. They are hints, like
 //!   all addresses.
 //! - `papers.toml`, with which a node of a closed cluster proves its identity, is read here as well. Without
@@ -115,7 +115,7 @@ impl StoppedNode {
         }
 
         let task = tokio::task::spawn_blocking(move || {
-            // An older `rusty-kvd` does not know the second option.
+            // A damaged database may end the first attempt before it prints anything.
             let description = program.and_then(|program| {
                 describe(&program, &["--describe-data", "--read-database"], data_dir.as_deref())
                     .or_else(|| describe(&program, &["--describe-data"], data_dir.as_deref()))

@@ -128,12 +128,12 @@ impl Client {
         Attempt::new(&self.pool, node, limit, Patience::Full, WINDOW_BYTES)
     }
 
-    /// Tells the cluster which backups of a directory are protected. Returns whether it has recorded that.
+    /// Tells the cluster which backups of a directory are protected.
     #[doc(hidden)]
-    pub async fn report_protected(&self, request: v1::ReportProtectedRequest) -> Result<bool, Error> {
+    pub async fn report_protected(&self, request: v1::ReportProtectedRequest) -> Result<(), Error> {
         self.send_idempotent(request, async |node, request| node.backup().report_protected(request).await)
             .await
-            .map(|response| response.recorded)
+            .map(drop)
     }
 
     /// Records in the cluster that a backup of all keys is complete.

@@ -54,8 +54,7 @@ pub struct LostSettings {
 }
 
 impl<'a> Failover<'a> {
-    /// Derives the expected settings from the members' statuses. Ignores nodes that are too old to report a
-    /// shared endpoint.
+    /// Derives the expected settings from the members' statuses.
     pub fn of(statuses: impl IntoIterator<Item = &'a StatusResponse>) -> Failover<'a> {
         let mut boards: Vec<Board> = statuses.into_iter().filter_map(Board::of).collect();
         boards.sort_by_key(|board| (Reverse(board.status.applied_index), board.status.node_id));
@@ -110,8 +109,7 @@ impl<'a> Failover<'a> {
         board.is_some_and(|board| self.difference(board).or_else(|| board.unusable_settings()).is_some())
     }
 
-    /// Whether this member can serve the cameras, and no other one could. A member that is too old to send a
-    /// `SettingsReport` counts as able if it has the address in its settings.
+    /// Whether this member can serve the cameras, and no other one could.
     pub fn is_last_able(&self, node_id: u64) -> bool {
         let with_address = self.boards.iter().filter(|board| self.address() == Some(&board.shared.address));
         let able = with_address.filter(|board| self.first_problem(board).is_none());
@@ -156,11 +154,10 @@ impl<'a> Failover<'a> {
         !has_responded && (had_address || !is_member)
     }
 
-    /// Returns the first reason why `board` could not take over. `None` if it could, if there is no shared
-    /// address, or if the board is too old to report.
+    /// Returns the first reason why `board` could not take over. `None` if it could, or if there is no
+    /// shared address.
     fn first_problem(&self, board: &Board) -> Option<BoardProblem> {
         self.address()?;
-        board.shared.settings.as_ref()?;
         self.difference(board).or_else(|| board.unusable_settings()).or_else(|| board.service_problem())
     }
 

@@ -69,7 +69,7 @@ fn value_of_the_cluster_outweighs_a_majority() {
 }
 
 #[test]
-fn only_voters_that_report_are_named() {
+fn only_voters_are_named() {
     let mut boards = boards(values(), [none(), none(), none()]);
     assert!(unable(&boards).is_empty());
 
@@ -79,8 +79,7 @@ fn only_voters_that_report_are_named() {
     assert_eq!(unable(&boards), [1, 2, 3]);
 
     boards[1].members[1].voter = false;
-    boards[2].shared = Some(SharedEndpoint::default());
-    assert_eq!(unable(&boards), [1]);
+    assert_eq!(unable(&boards), [1, 3]);
 }
 
 #[test]

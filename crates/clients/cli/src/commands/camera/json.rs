@@ -48,8 +48,7 @@ pub struct Camera {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_s: Option<u64>,
     /// Whether its silence raises an alert.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub watched: Option<bool>,
+    pub watched: bool,
     /// The length of silence that raises the alert, whether the user or the cluster chose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silence_limit_s: Option<u64>,
@@ -81,7 +80,7 @@ impl Camera {
     /// Converts a camera's status. `now_ms` is the time at the node that answered, and `alerts` is `None` if
     /// they could not be listed.
     pub(crate) fn new(status: v1::CameraStatus, now_ms: u64, alerts: Option<&[v1::Alert]>) -> Camera {
-        let camera = status.camera.unwrap_or_default();
+        let camera = status.camera.clone().unwrap_or_default();
         let is_silent = |alert: &v1::Alert| alert.alert == "camera-silent" && alert.subject == camera.name;
 
         Camera {
@@ -92,7 +91,7 @@ impl Camera {
             has_key: status.has_key,
             silent_after_s: Some(camera.silent_after_s)
                 .filter(|seconds| (1..Client::SILENT_AFTER_OFF_S).contains(seconds)),
-            watched: status.silence_limit_s.map(|seconds| seconds > 0),
+            watched: status.silence_limit_s() > 0,
             silence_limit_s: status.silence_limit_s.filter(|seconds| *seconds > 0),
             wrong_clock_time: Some(status.wrong_clock_time).filter(|time| !time.is_empty()),
             last_picture: Some(status.last_picture).filter(|key| !key.is_empty()),

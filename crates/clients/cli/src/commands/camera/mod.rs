@@ -138,11 +138,10 @@ fn row(camera: &json::Camera) -> [String; 6] {
         format!("{}{more}", camera.pictures_per_day),
         format!("{}{more}", camera.files),
         format!("{}{more}", size(camera.bytes)),
-        match (camera.watched, camera.silent_after_s, camera.silence_limit_s) {
-            (Some(false), ..) => "off".into(),
-            (_, Some(set_s), _) => span(set_s),
-            (_, None, Some(chosen_s)) => format!("{} (auto)", span(chosen_s)),
-            (_, None, None) => "-".into(),
+        match (camera.silence_limit_s, camera.silent_after_s) {
+            (None, _) => "off".into(),
+            (_, Some(set_s)) => span(set_s),
+            (Some(chosen_s), None) => format!("{} (auto)", span(chosen_s)),
         },
     ]
 }

@@ -31,7 +31,7 @@ pub struct Df {
 pub struct Disk {
     pub name: String,
     pub node_id: String,
-    /// The size of the disk; absent for a node of version 0.2 or older.
+    /// The size of the disk; absent if the node does not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -80,15 +80,6 @@ fn unable_board_stays_named_while_it_is_down() {
 }
 
 #[test]
-fn boards_of_older_versions_are_not_named() {
-    let mut facts = sharing();
-    facts.of(2).shared = None;
-    facts.of(3).shared = Some(SharedEndpoint::default());
-    facts.last_for(HOUR_S);
-    assert_eq!(facts.alerts(), NONE);
-}
-
-#[test]
 fn unusable_setting_stays_one_warning() {
     let mut facts = sharing();
     settings(&mut facts, 2).problems = vec!["it is outside the subnet".into()];

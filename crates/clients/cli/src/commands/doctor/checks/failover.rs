@@ -270,10 +270,16 @@ mod tests {
         assert_warns(&facts(|_, shared| shared.announces_name = false), "no board that answers announces");
         assert_warns(&facts(|_, shared| shared.address = "100.64.0.50".into()), "not a private one");
         assert_warns(
-            &facts(|n, shared| shared.ftp_port = if n == 3 { 21 } else { 0 }),
-            "pi3: name cams, address 10.0.0.50, HTTP port 50080, FTP port 21",
+            &facts(|n, shared| {
+                (shared.address, shared.holds_address) = (String::new(), false);
+                shared.ftp_port = if n == 3 { 21 } else { 0 };
+            }),
+            "pi3: name cams, no address, HTTP port 50080, FTP port 21",
         );
-        assert_warns(&facts(|n, shared| shared.name.truncate(if n == 2 { 0 } else { 4 })), "pi2: no name");
+        assert_warns(
+            &facts(|n, shared| shared.name.truncate(if n == 2 { 0 } else { 4 })),
+            "pi2 could not take the cameras over: it lacks the shared name",
+        );
     }
 
     #[test]

@@ -22,11 +22,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
         return Vec::new();
     }
 
-    // A node that reports on the shared address is also new enough to report backups.
-    let do_all_report = view
-        .members
-        .iter()
-        .all(|member| member.status.as_ref().is_some_and(|status| status.shared.is_some()));
+    let have_all_answered = view.members.iter().all(|member| member.status.is_some());
     let has_backup = survey.answers.iter().any(|(_, status)| status.backup_age_s.is_some());
     let step_if = |is_missing: bool, name, detail: &str, next| {
         is_missing.then(|| GuideStep { name, detail: detail.into(), next })
@@ -39,7 +35,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     let steps = [
         three_boards_step(&view),
         step_if(
-            do_all_report && FailoverStatus::of(&view).is_none(),
+            have_all_answered && FailoverStatus::of(&view).is_none(),
             "shared address",
             "cameras and phones depend on one board",
             "sudo rusty-kv cluster set --shared-address IP --ftp 50021",
@@ -69,7 +65,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
             "sudo rusty-kv notify heartbeat https://hc-ping.com/UUID",
         ),
         step_if(
-            do_all_report && !has_backup,
+            have_all_answered && !has_backup,
             "backup",
             "no complete one is recorded, from any board or computer; a timer counts after its first run",
             "sudo rusty-kv backup DIR",
