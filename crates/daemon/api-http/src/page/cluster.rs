@@ -88,7 +88,7 @@ impl ClusterSummary {
         let spaces = report.boards.iter().filter_map(|board| {
             board.readings.as_ref().map(|readings| (readings.available_bytes, readings.free_bytes, board.id))
         });
-        let own_space = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
+        let own_space = || (disk_of(node).spare_bytes.or_zero(), 0, node.id());
         let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own_space);
         let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
 

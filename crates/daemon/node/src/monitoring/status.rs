@@ -168,7 +168,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         shared: Some(shared_endpoint(node)),
         uploads: node.uploads().outcomes.to_wire(Instant::now()),
         camera_refusals: node.uploads().refusals.to_wire(Instant::now()),
-        allowance_bytes: node.disk.allowance.left_bytes(),
+        allowance_bytes: node.disk.allowance.left_bytes().map(|bytes| bytes.0),
         unreported_outage_ms: node.alerts.unreported_outage().map(|time| time.as_millis() as u64),
         untold_receivers: node.alerts.untold_receivers(Instant::now()),
         cloned_card: node.book.clones.proven(Instant::now()).pop(),

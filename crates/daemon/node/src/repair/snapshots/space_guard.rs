@@ -92,7 +92,7 @@ fn plan_next_attempt(node: &Node, start: DiskReading) -> u64 {
         disk.transfers.read_bytes.load(Ordering::Relaxed) as f64 / disk.reading().frozen.total_bytes as f64;
     // The allowance leaves two margins, of which the transfer may use one.
     let margin = margin(disk.space.borrow().low_mark_bytes);
-    let available_bytes = disk.allowance.left_bytes().map_or(0, |left| margin.saturating_add_signed(left));
+    let available_bytes = disk.allowance.left_bytes().map_or(0, |left| (left + margin).or_zero());
 
     let wanted_bytes = space_for_transfer(start, DiskReading::of(node), progress, available_bytes);
     disk.findings.lock().unwrap().transfer_does_not_fit = wanted_bytes.is_none();

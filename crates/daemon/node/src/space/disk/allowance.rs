@@ -21,7 +21,7 @@ use replica::{
     state::{TransactionWrite, bucket_of},
 };
 
-use super::grants::Grants;
+use super::{SignedBytes, grants::Grants};
 use crate::blobs::local::arriving::PICTURE_MAX_BYTES;
 
 /// The size up to which a write is *tiny*: a setting or a sensor value rather than a file. Tiny writes may
@@ -51,7 +51,7 @@ pub struct Allowance {
 struct Account {
     working_space: WorkingSpace,
     /// The measured allowance; `None` before the first measurement, and while no bucket evicts.
-    measured_bytes: Option<i64>,
+    measured_bytes: Option<SignedBytes>,
     /// The running total of the accepted writes.
     charged_bytes: u64,
     /// `charged_bytes` at the previous reading of the disk, and at the current one. A file system such as ZFS shows a
@@ -91,7 +91,7 @@ impl Allowance {
     }
 
     /// Resets the allowance to the measured `bytes`, which include these `writes`.
-    pub fn measured(&self, bytes: i64, writes: MeasuredWrites) {
+    pub fn measured(&self, bytes: SignedBytes, writes: MeasuredWrites) {
         let mut account = self.account.lock().unwrap();
         account.measured_bytes = (!account.working_space.buckets.is_empty()).then_some(bytes);
         account.charged_at_measurement = writes.0;
@@ -104,7 +104,7 @@ impl Allowance {
 
     /// Returns the remaining allowance: negative once it is overdrawn, and `None` if other keys are not
     /// limited.
-    pub fn left_bytes(&self) -> Option<i64> {
+    pub fn left_bytes(&self) -> Option<SignedBytes> {
         self.account.lock().unwrap().left_bytes(&self.grants)
     }
 
@@ -168,9 +168,8 @@ impl Account {
         self.charged_bytes - self.charged_at_measurement
     }
 
-    fn left_bytes(&self, grants: &Grants) -> Option<i64> {
-        let left_bytes = self.measured_bytes?.saturating_sub_unsigned(self.unmeasured_bytes());
-        Some(left_bytes.saturating_sub_unsigned(grants.granted_to_others_bytes()))
+    fn left_bytes(&self, grants: &Grants) -> Option<SignedBytes> {
+        Some(self.measured_bytes? - self.unmeasured_bytes() - grants.granted_to_others_bytes())
     }
 
     /// Charges a write of `bytes` unless the allowance is overdrawn, and returns whether the write is
@@ -185,7 +184,7 @@ impl Account {
 
         let working = self.working_space.bytes;
         let overdraft = if bytes <= TINY_MAX_BYTES { working - working / TINY_LEAVE_DIVISOR } else { 0 };
-        let is_allowed = left.saturating_add_unsigned(overdraft) >= 0;
+        let is_allowed = left + overdraft >= 0;
         if is_allowed {
             self.charge(bytes);
         }
@@ -216,7 +215,7 @@ mod tests {
         let buckets = [b"cams".to_vec()].into();
         let other_uploads = [7].into();
         allowance.set_working_space(WorkingSpace { buckets, other_uploads, bytes: WORKING_BYTES });
-        allowance.measured(bytes, allowance.measured_writes());
+        allowance.measured(SignedBytes(bytes), allowance.measured_writes());
         allowance
     }
 
@@ -272,7 +271,7 @@ mod tests {
     fn nothing_is_refused_without_a_bucket_that_deletes() {
         let allowance = with_left(-1);
         allowance.set_working_space(WorkingSpace::default());
-        allowance.measured(-1, allowance.measured_writes());
+        allowance.measured(SignedBytes(-1), allowance.measured_writes());
         assert!(writes("album/1", FILE_BYTES).iter().all(|write| allowance.admits(write)));
     }
 
@@ -304,8 +303,8 @@ mod tests {
         assert_eq!([(); 3].map(|()| allowance.admits(&write)), [true, true, false]);
         for left_bytes in [-2_000, 10_000] {
             allowance.record_reading();
-            allowance.measured(10_000, allowance.measured_writes());
-            assert_eq!(allowance.left_bytes(), Some(left_bytes));
+            allowance.measured(SignedBytes(10_000), allowance.measured_writes());
+            assert_eq!(allowance.left_bytes(), Some(SignedBytes(left_bytes)));
         }
     }
 }

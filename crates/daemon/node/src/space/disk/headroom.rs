@@ -8,6 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::SignedBytes;
+
 /// The grace: second copies are always allowed up to a total of 1/n of the low mark, so that a few files can
 /// be moved on a full card.
 const GRACE_DIVISOR: u64 = 64;
@@ -24,7 +26,7 @@ pub struct Headroom(Mutex<Budget>);
 #[derive(Debug, Default)]
 struct Budget {
     /// The headroom of the fullest disk; `None` unless the leader has measured it.
-    cluster_bytes: Option<i64>,
+    cluster_bytes: Option<SignedBytes>,
     /// The size of the copies admitted since the last pause of `GRACE_PAUSE`.
     spent_bytes: u64,
     last_spent: Option<Instant>,
@@ -32,17 +34,17 @@ struct Budget {
 
 impl Headroom {
     /// Records the headroom of the cluster's fullest disk. With `None`, only this node's disk counts.
-    pub fn measured(&self, cluster_bytes: Option<i64>) {
+    pub fn measured(&self, cluster_bytes: Option<SignedBytes>) {
         self.0.lock().unwrap().cluster_bytes = cluster_bytes;
     }
 
-    pub fn cluster_bytes(&self) -> Option<i64> {
+    pub fn cluster_bytes(&self) -> Option<SignedBytes> {
         self.0.lock().unwrap().cluster_bytes
     }
 
     /// Returns whether a second copy of `bytes` is allowed, and if so counts its bytes as spent.
     /// `local_bytes` is the headroom of this node's disk.
-    pub fn admits(&self, bytes: u64, local_bytes: i64, low_mark_bytes: u64, now: Instant) -> bool {
+    pub fn admits(&self, bytes: u64, local_bytes: SignedBytes, low_mark_bytes: u64, now: Instant) -> bool {
         let mut budget = self.0.lock().unwrap();
         if budget.last_spent.is_some_and(|last| now.saturating_duration_since(last) >= GRACE_PAUSE) {
             budget.spent_bytes = 0;
@@ -50,7 +52,7 @@ impl Headroom {
 
         let spent = budget.spent_bytes + bytes;
         let headroom = budget.cluster_bytes.map_or(local_bytes, |cluster| cluster.min(local_bytes));
-        let fits = headroom.saturating_sub_unsigned(spent.min(UNMEASURED_MAX_BYTES)) >= 0;
+        let fits = headroom >= spent.min(UNMEASURED_MAX_BYTES);
         let is_admitted = fits || spent <= low_mark_bytes / GRACE_DIVISOR;
 
         if is_admitted {
@@ -69,7 +71,7 @@ mod tests {
 
     /// How many of 1,000 copies of 1 MiB are admitted.
     fn admitted(headroom: &Headroom, local_mib: i64, now: Instant) -> usize {
-        (0..1_000).filter(|_| headroom.admits(MIB, local_mib << 20, 512 * MIB, now)).count()
+        (0..1_000).filter(|_| headroom.admits(MIB, SignedBytes(local_mib << 20), 512 * MIB, now)).count()
     }
 
     #[test]
@@ -81,7 +83,7 @@ mod tests {
             "readings have the earlier ones"
         );
         let headroom = Headroom::default();
-        headroom.measured(Some(30 << 20));
+        headroom.measured(Some(SignedBytes(30 << 20)));
         assert_eq!(admitted(&headroom, 100, Instant::now()), 30);
     }
 

@@ -11,6 +11,7 @@ pub mod grants;
 mod headroom;
 pub mod planted;
 pub mod room;
+mod signed_bytes;
 pub mod transfers;
 mod usage;
 
@@ -41,6 +42,7 @@ use self::{
 use crate::blobs::local::arriving::PICTURE_MAX_BYTES;
 
 pub use compaction::compact_tables;
+pub use signed_bytes::SignedBytes;
 pub use usage::measure_usage;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
@@ -130,13 +132,17 @@ impl Reading {
         }
     }
 
+    pub fn spare_bytes(&self) -> SignedBytes {
+        SignedBytes(self.space.spare_bytes())
+    }
+
     /// Returns what to add to the spare bytes to get them as if no upload were running. `stored_bytes` is the running
     /// total of the uploads that have been stored by now.
-    pub fn arriving_bytes(&self, stored_bytes: u64) -> i64 {
+    pub fn arriving_bytes(&self, stored_bytes: u64) -> SignedBytes {
         if planted::is_planted(planted::Bug::RunningCountsTwice) {
-            return 0;
+            return SignedBytes::ZERO;
         }
-        self.received_bytes.cast_signed() - stored_bytes.cast_signed()
+        SignedBytes::from(self.received_bytes) - stored_bytes
     }
 
     /// Returns whether there is enough garbage for a collection to be worth its flushes.
@@ -221,7 +227,7 @@ impl Disk {
 
         // A fast video must not outrun eviction, and fill the disk for the pictures too.
         let unmeasured_bytes = files.written_bytes().saturating_sub(reading.written_bytes);
-        let pace_bytes = u64::try_from(reading.space.spare_bytes()).unwrap_or(0) / PACE_DIVISOR;
+        let pace_bytes = reading.spare_bytes().or_zero() / PACE_DIVISOR;
         let is_too_fast = blob_bytes > PICTURE_MAX_BYTES && unmeasured_bytes > pace_bytes;
         if has_space(&reading.space) && !is_too_fast {
             return true;

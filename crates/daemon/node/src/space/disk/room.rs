@@ -11,7 +11,10 @@
 
 use proto::v1::{ClaimSpaceResponse, ClaimVerdict, SpaceClaim};
 
-use super::planted::{Bug, is_planted};
+use super::{
+    SignedBytes,
+    planted::{Bug, is_planted},
+};
 
 /// Uploads of unknown size may together evict 1/n of the pictures.
 const BUDGET_DIVISOR: u64 = 10;
@@ -20,7 +23,7 @@ const BUDGET_DIVISOR: u64 = 10;
 #[derive(Clone, Debug, Default)]
 pub struct Room {
     /// The bytes by which keys outside the evicting buckets may grow.
-    pub allowance_bytes: i64,
+    pub allowance_bytes: SignedBytes,
     /// `None` if no bucket evicts.
     pub pictures: Option<Pictures>,
     pub multiparts: Vec<OpenMultipart>,
@@ -30,9 +33,9 @@ pub struct Room {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pictures {
     /// The most that they hold while eviction keeps its margin.
-    pub capacity_bytes: i64,
+    pub capacity_bytes: SignedBytes,
     /// The space that can be filled without evicting any of them.
-    pub free_bytes: i64,
+    pub free_bytes: SignedBytes,
     /// The most that they have held.
     pub peak_bytes: u64,
     /// The size at which eviction stops.
@@ -70,8 +73,8 @@ struct Usage {
 
 /// The most that an upload may take.
 struct Limits {
-    by_space: i64,
-    by_budget: i64,
+    by_space: SignedBytes,
+    by_budget: SignedBytes,
 }
 
 impl Room {
@@ -110,7 +113,7 @@ impl Room {
 
         let final_limits = self.limits(claim, self.add_usage_after_success(base, claim, others));
         let verdict = if final_limits.least_bytes() < claim.needed_bytes {
-            let is_over_budget = final_limits.by_space >= claim.needed_bytes.cast_signed();
+            let is_over_budget = final_limits.by_space >= claim.needed_bytes;
             match (is_over_budget, self.pictures) {
                 (true, _) => ClaimVerdict::OverBudget,
                 (false, Some(_)) if !claim.evicts => ClaimVerdict::Reserved,
@@ -180,32 +183,28 @@ impl Room {
 
     fn limits(&self, claim: &SpaceClaim, usage: Usage) -> Limits {
         let parts_bytes: u64 = self.multiparts.iter().map(|upload| upload.bytes).sum();
-        let after_sized = |bytes: i64| {
-            bytes.saturating_add_unsigned(parts_bytes).saturating_sub_unsigned(usage.sized_bytes)
-        };
+        let after_sized = |bytes: SignedBytes| bytes + parts_bytes - usage.sized_bytes;
 
-        let mut by_space = after_sized(self.allowance_bytes)
-            .saturating_sub_unsigned(usage.same_budget_bytes.saturating_add(usage.other_budget_bytes));
-        let mut by_budget = i64::MAX;
+        let mut by_space =
+            after_sized(self.allowance_bytes) - usage.same_budget_bytes - usage.other_budget_bytes;
+        let mut by_budget = SignedBytes::MAX;
         let Some(pictures) = self.pictures else { return Limits { by_space, by_budget } };
         if claim.evicts {
-            by_space = by_space.saturating_add_unsigned(pictures.working_bytes);
+            by_space = by_space + pictures.working_bytes;
         }
 
         let capacity_bytes = after_sized(pictures.capacity_bytes);
-        let usual_bytes = u64::try_from(capacity_bytes).unwrap_or(0).min(pictures.peak_bytes);
+        let usual_bytes = capacity_bytes.or_zero().min(pictures.peak_bytes);
         let budget_bytes = (usual_bytes / BUDGET_DIVISOR).max(pictures.working_bytes);
         let kept_bytes = usual_bytes.saturating_sub(budget_bytes);
 
         // Most trash is purged only after the pictures, so it helps only if their limit keeps those within the budget.
         if !claim.is_sized && kept_bytes > pictures.protected_bytes && !is_planted(Bug::NoBudget) {
             let others_excess_bytes = usage.other_budget_bytes.saturating_sub(budget_bytes);
-            let with_eviction =
-                capacity_bytes.saturating_sub_unsigned(kept_bytes.saturating_add(others_excess_bytes));
+            let with_eviction = capacity_bytes - kept_bytes - others_excess_bytes;
             // This is more if the pictures are far below their peak, as after an album was deleted.
-            let without_eviction =
-                after_sized(pictures.free_bytes).saturating_sub_unsigned(usage.other_budget_bytes);
-            by_budget = with_eviction.max(without_eviction).saturating_sub_unsigned(usage.same_budget_bytes);
+            let without_eviction = after_sized(pictures.free_bytes) - usage.other_budget_bytes;
+            by_budget = with_eviction.max(without_eviction) - usage.same_budget_bytes;
         }
         Limits { by_space, by_budget }
     }
@@ -213,6 +212,6 @@ impl Room {
 
 impl Limits {
     fn least_bytes(&self) -> u64 {
-        u64::try_from(self.by_space.min(self.by_budget)).unwrap_or(0)
+        self.by_space.min(self.by_budget).or_zero()
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     engine::requests::{read_state, refused},
     error::{exceeds_bucket, not_executed, over_budget, rejected, room_in_use, space_reserved},
     space::disk::{
-        Disk,
+        Disk, SignedBytes,
         grants::{Claim, Progress},
     },
 };
@@ -99,7 +99,7 @@ impl Admission {
     /// make space for them.
     pub fn check_second_copy(node: &Node, bytes: u64) -> Result<(), Error> {
         let space = *node.disk.space.borrow();
-        let local_bytes = space.spare_bytes().saturating_sub_unsigned(margin(space.low_mark_bytes));
+        let local_bytes = SignedBytes(space.spare_bytes()) - margin(space.low_mark_bytes);
         if bytes == 0
             || node.disk.headroom.admits(bytes, local_bytes, space.low_mark_bytes, std::time::Instant::now())
         {
@@ -189,7 +189,7 @@ impl Admission {
         if !is_due || !is_picture || self.evicts() || self.multipart.is_some() {
             return true;
         }
-        disk.allowance.left_bytes().is_none_or(|left_bytes| left_bytes >= bytes.cast_signed())
+        disk.allowance.left_bytes().is_none_or(|left_bytes| left_bytes >= bytes)
     }
 
     /// Returns the request for the space that the upload needs with `received_bytes`; `None` if it has that.
@@ -278,17 +278,17 @@ async fn disk_room_bytes(node: &Node, size: u64) -> Result<u64, Error> {
     let reading = node.disk.reading();
     let arriving_bytes = reading.arriving_bytes(node.blobs.inventory.arriving.stored().total_bytes);
     // What was stored since the reading is left out, because the buckets that are read below may have evicted for it.
-    let spare_bytes = reading.space.spare_bytes().saturating_add(arriving_bytes.max(0));
-    if spare_bytes.saturating_sub_unsigned(size) >= 0 {
-        return Ok(spare_bytes.cast_unsigned());
+    let spare_bytes = reading.spare_bytes() + arriving_bytes.or_zero();
+    if spare_bytes >= size {
+        return Ok(spare_bytes.or_zero());
     }
 
     let (buckets, trashes) =
         read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
-    let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
+    let shared_bytes = SignedBytes(node.disk.shared_bytes.load(Ordering::Relaxed));
     let held_bytes =
-        StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
-    let spare_bytes = spare_bytes.saturating_add_unsigned(reading.uncollected_bytes + reading.cache_bytes);
+        (SignedBytes::from(StoredBytes::nominal(&buckets, &trashes).total_bytes()) - shared_bytes).or_zero();
+    let spare_bytes = spare_bytes + reading.uncollected_bytes + reading.cache_bytes;
     Ok(room_bytes(spare_bytes, held_bytes, node.disk.protected_bytes.load(Ordering::Relaxed)))
 }
 
@@ -296,8 +296,8 @@ async fn disk_room_bytes(node: &Node, size: u64) -> Result<u64, Error> {
 ///
 /// There is always room for `protected_bytes`: the buckets once held twice that, and the space of their deleted
 /// files may not be free yet.
-fn room_bytes(spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> u64 {
-    held_bytes.saturating_sub(protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
+fn room_bytes(spare_bytes: SignedBytes, held_bytes: u64, protected_bytes: u64) -> u64 {
+    (spare_bytes + held_bytes.saturating_sub(protected_bytes)).or_zero().max(protected_bytes)
 }
 
 fn does_not_fit(size: u64) -> Error {
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn file_fits_into_spare_and_deletable_space() {
-        let fits = |size, spare, held, protected| size <= room_bytes(spare, held, protected);
+        let fits = |size, spare, held, protected| size <= room_bytes(SignedBytes(spare), held, protected);
         assert!(fits(600, 100, 1_000, 500) && !fits(601, 100, 1_000, 500));
         assert!(fits(500, -50, 510, 500), "deleted pictures may not be free space yet");
         assert!(fits(100, 100, 0, 0) && !fits(101, 100, 0, 0));

@@ -12,7 +12,10 @@
 //! - no learner counts that needs more than its budget;
 //! - the files that a disk lacks can only take it out of the count.
 
-use crate::space::disk::planted::{Bug, is_planted};
+use crate::space::disk::{
+    SignedBytes,
+    planted::{Bug, is_planted},
+};
 
 /// A voter may use 1/n of its disk more than a quorum does before it is crowded.
 const EXTRA_USE_DIVISOR: u64 = 4;
@@ -32,7 +35,7 @@ pub enum DiskRole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Occupancy {
     /// Free space above the low mark, once the deleted data has been reclaimed.
-    pub spare_bytes: i64,
+    pub spare_bytes: SignedBytes,
     pub used_bytes: u64,
 }
 
@@ -54,8 +57,8 @@ pub struct CandidateDisk {
 /// shortage.
 #[derive(Clone, Copy, Debug)]
 pub struct SpareMinimum {
-    pub voter_bytes: i64,
-    pub learner_bytes: i64,
+    pub voter_bytes: SignedBytes,
+    pub learner_bytes: SignedBytes,
 }
 
 /// Whether a disk counts, or else why not.

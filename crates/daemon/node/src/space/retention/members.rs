@@ -20,7 +20,7 @@ use crate::{
     Node,
     engine::EngineStatus,
     space::disk::{
-        Disk, Reading,
+        Disk, Reading, SignedBytes,
         grants::ReportedClaims,
         planted::{Bug, is_planted},
     },
@@ -55,7 +55,7 @@ pub fn space_report(node: &Node) -> Report {
 
     let report = Report {
         // Count frozen copies of the state as free space: evicting for one would only give it more to hold.
-        spare_bytes: space.spare_bytes().saturating_add_unsigned(frozen_bytes),
+        spare_bytes: (reading.spare_bytes() + frozen_bytes).0,
         // With its cache, the cameras' board could look like one that other files have filled, and be
         // ignored.
         used_bytes: space.used_bytes.saturating_sub(cache_bytes + frozen_bytes),
@@ -72,7 +72,7 @@ pub fn space_report(node: &Node) -> Report {
         node_id: node.id.0,
         is_at_floor: space.state == SpaceState::Floor,
         released_reserve_bytes,
-        arriving_bytes: reading.arriving_bytes(node.blobs.inventory.arriving.stored().total_bytes),
+        arriving_bytes: reading.arriving_bytes(node.blobs.inventory.arriving.stored().total_bytes).0,
         claims,
         ..Report::default()
     };
@@ -83,9 +83,9 @@ pub fn space_report(node: &Node) -> Report {
 pub fn with_limits(report: Report, disk: &Disk) -> Report {
     Report {
         overshoot_bytes: disk.overshoot_bytes.load(Ordering::Relaxed),
-        headroom_bytes: disk.headroom.cluster_bytes(),
+        headroom_bytes: disk.headroom.cluster_bytes().map(|bytes| bytes.0),
         protected_bytes: disk.protected_bytes.load(Ordering::Relaxed),
-        allowance_bytes: disk.allowance.left_bytes(),
+        allowance_bytes: disk.allowance.left_bytes().map(|bytes| bytes.0),
         grantable_bytes: disk.grants.grantable_bytes(),
         ..report
     }
@@ -102,9 +102,11 @@ pub fn is_newcomer(membership: &Membership, id: NodeId) -> bool {
 }
 
 /// Returns how much a disk can take if no upload runs, and its garbage and its cache are freed.
-pub fn room_without_deleting(report: &Report) -> i64 {
-    let spare_bytes = report.spare_bytes.saturating_add(report.arriving_bytes);
-    spare_bytes.saturating_add_unsigned(report.uncollected_bytes + report.cache_bytes)
+pub fn room_without_deleting(report: &Report) -> SignedBytes {
+    SignedBytes(report.spare_bytes)
+        + SignedBytes(report.arriving_bytes)
+        + report.uncollected_bytes
+        + report.cache_bytes
 }
 
 /// Returns whether eviction plans for a member's disk.
@@ -135,7 +137,7 @@ impl DiskReports {
 
     /// Returns how much more the leader's disk can take than a quorum of the voters. One that has not reported
     /// may only be slow, so it counts as having room.
-    pub fn lead_over_quorum(&self, own_report: &Report, membership: &Membership) -> i64 {
+    pub fn lead_over_quorum(&self, own_report: &Report, membership: &Membership) -> SignedBytes {
         let reports =
             self.reports.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, (_, report))| report);
         let mut rooms = Vec::from_iter(reports.chain([own_report]).map(room_without_deleting));
@@ -143,7 +145,7 @@ impl DiskReports {
 
         let dispensable_voters = membership.voters.len().saturating_sub(1) / 2;
         let quorum_bytes = rooms[dispensable_voters.min(rooms.len() - 1)];
-        room_without_deleting(own_report).saturating_sub(quorum_bytes)
+        room_without_deleting(own_report) - quorum_bytes
     }
 
     /// Returns the disks of the voters and the newcomers with a valid report, and the leader's own.
@@ -174,7 +176,7 @@ impl DiskReports {
         // Free extra space on this disk if the next snapshot transfer needs it.
         let wanted_bytes = host.disk().transfers.wanted_bytes.load(Ordering::Relaxed);
         let own_disk = disks.get_mut(&status.id).expect("every report has a disk");
-        own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(wanted_bytes);
+        own_disk.spare_bytes = own_disk.spare_bytes - wanted_bytes;
         disks
     }
 

@@ -72,7 +72,7 @@ mod view;
 
 use std::sync::atomic::Ordering;
 
-use crate::Node;
+use crate::{Node, space::disk::SignedBytes};
 
 pub use admission::Admission;
 pub use claims::answer_claim;
@@ -87,16 +87,20 @@ pub(crate) use planner::margin;
 pub fn has_headroom_for(node: &Node, bytes: u64) -> bool {
     let space = *node.disk.space.borrow();
     let margin_bytes = margin(space.low_mark_bytes);
-    let local_bytes = space.spare_bytes().saturating_sub_unsigned(margin_bytes);
+    let local_bytes = SignedBytes(space.spare_bytes()) - margin_bytes;
     let headroom_bytes =
         node.disk.headroom.cluster_bytes().map_or(local_bytes, |bytes| bytes.min(local_bytes));
-    headroom_bytes.saturating_sub_unsigned(bytes.saturating_add(margin_bytes)) >= 0
+    headroom_bytes - margin_bytes >= bytes
 }
 
 /// Returns how much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
     let space = *node.disk.space.borrow();
-    planner::cache_growth_bytes(space.spare_bytes(), space.low_mark_bytes, node.disk.allowance.left_bytes())
+    planner::cache_growth_bytes(
+        SignedBytes(space.spare_bytes()),
+        space.low_mark_bytes,
+        node.disk.allowance.left_bytes(),
+    )
 }
 
 /// Returns whether the frozen copies of the state must be dropped, because eviction counts on their space.
@@ -104,7 +108,7 @@ pub(crate) fn needs_frozen_space(disk: &crate::space::disk::Disk) -> bool {
     let space = *disk.space.borrow();
     disk.is_reclaiming.load(Ordering::Relaxed)
         && planner::needs_frozen_space(
-            space.spare_bytes(),
+            SignedBytes(space.spare_bytes()),
             disk.reading().frozen.exclusive_bytes,
             space.low_mark_bytes,
         )

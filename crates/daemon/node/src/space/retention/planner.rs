@@ -35,6 +35,7 @@ use super::{
     reclaims::Reclaims,
 };
 use crate::space::disk::{
+    SignedBytes,
     planted::{Bug, is_planted},
     room::Pictures,
 };
@@ -78,7 +79,7 @@ pub struct MemberDisk {
     /// The member that the disk belongs to; `None` for a projection.
     pub id: Option<NodeId>,
     /// Free space above the low mark; negative below it.
-    pub spare_bytes: i64,
+    pub spare_bytes: SignedBytes,
     pub used_bytes: u64,
     /// The size of the file system; 0 if the node has its data in memory.
     pub total_bytes: u64,
@@ -89,7 +90,7 @@ pub struct MemberDisk {
     /// The free space that the member will take back for its reserve.
     pub released_reserve_bytes: u64,
     /// What to add to `spare_bytes` to get the space as if no upload were running.
-    pub arriving_bytes: i64,
+    pub arriving_bytes: SignedBytes,
     pub role: DiskRole,
     /// Whether the disk belongs to a voter that applies no deletions until it has fetched a snapshot.
     pub awaits_snapshot: bool,
@@ -140,7 +141,7 @@ pub struct EvictionTarget {
     /// Bytes to evict.
     pub bytes: u64,
     /// The spare space of the fullest disk that counts, once it has reclaimed the deleted data.
-    pub projected_spare_bytes: i64,
+    pub projected_spare_bytes: SignedBytes,
     /// The space of deleted values should be reclaimed now.
     pub collect: bool,
     /// Disks are nearly full, so check more often.
@@ -149,11 +150,11 @@ pub struct EvictionTarget {
     /// `bytes`.
     pub urgent_bytes: u64,
     /// The bytes that the fullest disk can take before eviction starts.
-    pub headroom_bytes: i64,
+    pub headroom_bytes: SignedBytes,
     /// The bytes by which other buckets may grow, as if no upload were running.
-    pub allowance_bytes: i64,
+    pub allowance_bytes: SignedBytes,
     /// The part of `allowance_bytes` that is free without an eviction, now or for the next portion.
-    pub free_bytes: i64,
+    pub free_bytes: SignedBytes,
 }
 
 /// The bounds for the next deletion for disk space.
@@ -178,7 +179,7 @@ impl EvictionTarget {
     /// Deducts the bytes that a deletion has freed from the target.
     pub fn record_freed(&mut self, bytes: u64) {
         self.bytes = self.bytes.saturating_sub(bytes);
-        self.projected_spare_bytes = self.projected_spare_bytes.saturating_add_unsigned(bytes);
+        self.projected_spare_bytes = self.projected_spare_bytes + bytes;
         self.urgent_bytes = self.urgent_bytes.saturating_sub(bytes);
     }
 }
@@ -192,30 +193,29 @@ impl Load {
     pub fn spare_minimum(&self) -> SpareMinimum {
         // An estimate may be too high, so it does not prove that deleting helps.
         let deletable_bytes = if self.is_estimate { 0 } else { self.deletable_bytes() };
-        let voter_bytes = 1i64.saturating_sub_unsigned(deletable_bytes);
+        let voter_bytes = SignedBytes(1) - deletable_bytes;
 
         let margin = margin(self.low_mark_bytes);
-        let mut learner_bytes = voter_bytes.saturating_add_unsigned(margin / LEARNER_MARGIN_DIVISOR);
+        let mut learner_bytes = voter_bytes + margin / LEARNER_MARGIN_DIVISOR;
         let budget = (self.held.file_bytes / LEARNER_COST_DIVISOR).max(working_bytes(self.low_mark_bytes));
         // Most trash is purged only after the pictures, so it helps only if the limit keeps those within the
         // budget.
         let evictable_bytes = self.held.file_bytes.saturating_sub(self.protected_bytes);
         if evictable_bytes > budget && !is_planted(Bug::NoLearnerBudget) {
-            learner_bytes = learner_bytes.max(margin.cast_signed().saturating_sub_unsigned(budget));
+            learner_bytes = learner_bytes.max(SignedBytes::from(margin) - budget);
         }
 
         SpareMinimum { voter_bytes, learner_bytes }
     }
 
     /// Returns the bytes by which other buckets may still grow, on a disk with this spare space.
-    pub fn allowance_bytes(&self, spare_bytes: i64) -> i64 {
-        let available = spare_bytes.saturating_add_unsigned(self.held.total_bytes());
-        available.saturating_sub_unsigned(self.protected_bytes + working_bytes(self.low_mark_bytes))
+    pub fn allowance_bytes(&self, spare_bytes: SignedBytes) -> SignedBytes {
+        spare_bytes + self.held.total_bytes() - self.protected_bytes - working_bytes(self.low_mark_bytes)
     }
 
     /// Describes the space of the evicting buckets for the ledger of uploads.
     pub fn pictures(&self, target: &EvictionTarget) -> Pictures {
-        let spare_bytes = target.allowance_bytes.saturating_sub(self.allowance_bytes(0));
+        let spare_bytes = target.allowance_bytes - self.allowance_bytes(SignedBytes::ZERO);
         let kept_free_bytes = margin(self.low_mark_bytes) + self.low_mark_bytes / PORTION_MIN_DIVISOR;
         let peak_bytes = if is_planted(Bug::BudgetFollowsEviction) {
             self.held.file_bytes
@@ -224,9 +224,7 @@ impl Load {
         };
 
         Pictures {
-            capacity_bytes: spare_bytes
-                .saturating_add_unsigned(self.held.file_bytes)
-                .saturating_sub_unsigned(kept_free_bytes),
+            capacity_bytes: spare_bytes + self.held.file_bytes - kept_free_bytes,
             free_bytes: target.free_bytes,
             peak_bytes,
             protected_bytes: self.protected_bytes,
@@ -249,14 +247,14 @@ impl MemberDisk {
     /// close that it may flip.
     pub fn fits_backlog(&self, low_mark_bytes: u64) -> Option<bool> {
         let Backlog::Measured(complete) = &self.backlog else { return None };
-        let spare_bytes = complete.spare_bytes.saturating_add_unsigned(complete.uncollected_bytes);
-        let too_close = 0..(margin(low_mark_bytes) / LEARNER_MARGIN_DIVISOR).cast_signed();
-        (!too_close.contains(&spare_bytes)).then_some(spare_bytes > 0)
+        let spare_bytes = complete.spare_bytes + complete.uncollected_bytes;
+        let is_too_close = spare_bytes >= 0 && spare_bytes < margin(low_mark_bytes) / LEARNER_MARGIN_DIVISOR;
+        (!is_too_close).then_some(spare_bytes > 0)
     }
 
     /// Returns the size of the disk. If none was reported, the result is too small by the low mark.
     pub fn size_bytes(&self) -> u64 {
-        self.total_bytes.max(self.used_bytes.saturating_add_signed(self.spare_bytes))
+        self.total_bytes.max((self.spare_bytes + self.used_bytes).or_zero())
     }
 
     /// Returns whether the disk belongs to a voter that applies no entries now.
@@ -266,9 +264,9 @@ impl MemberDisk {
 
     /// Returns the spare space once the disk has reclaimed its garbage, of which the planner knows
     /// `deleted_bytes`.
-    fn spare_after_reclaiming(&self, deleted_bytes: u64, load: Load) -> i64 {
+    fn spare_after_reclaiming(&self, deleted_bytes: u64, load: Load) -> SignedBytes {
         // The two figures overlap: the member's own includes the deletions of users too, but it lags.
-        self.spare_bytes.saturating_add_unsigned(self.collectable_bytes(load).max(deleted_bytes))
+        self.spare_bytes + self.collectable_bytes(load).max(deleted_bytes)
     }
 
     /// Returns the uncollected bytes, or 0 if they are less than the minimum portion. Otherwise a full disk
@@ -286,19 +284,20 @@ pub fn working_bytes(low_mark_bytes: u64) -> u64 {
 
 /// Returns how much more of a disk a cache may take now. Like other buckets, it stays within
 /// `allowance_bytes`. It leaves half of the margin, so that eviction makes up for it before the disk is full.
-pub fn cache_growth_bytes(spare_bytes: i64, low_mark_bytes: u64, allowance_bytes: Option<i64>) -> u64 {
-    let allowed =
-        allowance_bytes.unwrap_or(spare_bytes.saturating_sub_unsigned(working_bytes(low_mark_bytes)));
-    let free = spare_bytes.saturating_sub_unsigned(margin(low_mark_bytes) / 2) / 2;
-    u64::try_from(allowed.min(free)).unwrap_or(0)
+pub fn cache_growth_bytes(
+    spare_bytes: SignedBytes,
+    low_mark_bytes: u64,
+    allowance_bytes: Option<SignedBytes>,
+) -> u64 {
+    let allowed = allowance_bytes.unwrap_or(spare_bytes - working_bytes(low_mark_bytes));
+    let free = (spare_bytes - margin(low_mark_bytes) / 2).or_zero() / 2;
+    allowed.or_zero().min(free)
 }
 
 /// Returns whether writes are about to be refused, and freeing `frozen_bytes` would prevent that.
-pub fn needs_frozen_space(spare_bytes: i64, frozen_bytes: u64, low_mark_bytes: u64) -> bool {
-    let is_urgent = spare_bytes < (margin(low_mark_bytes) / URGENT_MARGIN_DIVISOR).cast_signed();
-    is_urgent
-        && frozen_bytes >= low_mark_bytes / PORTION_MIN_DIVISOR
-        && spare_bytes.saturating_add_unsigned(frozen_bytes) > 0
+pub fn needs_frozen_space(spare_bytes: SignedBytes, frozen_bytes: u64, low_mark_bytes: u64) -> bool {
+    let is_urgent = spare_bytes < margin(low_mark_bytes) / URGENT_MARGIN_DIVISOR;
+    is_urgent && frozen_bytes >= low_mark_bytes / PORTION_MIN_DIVISOR && spare_bytes + frozen_bytes > 0
 }
 
 /// Returns the bytes that eviction keeps free above the low mark.
@@ -381,9 +380,9 @@ impl EvictionPlanner {
             // Evicting would not help, so only report the space that is left.
             let voters = disks.iter().filter(|disk| disk.role == DiskRole::Voter);
             let spare_bytes = voters.clone().map(|disk| self.projected_spare(disk, load)).min();
-            let lasting_bytes = voters.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or(0);
+            let lasting_bytes = voters.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or_default();
             return EvictionTarget {
-                headroom_bytes: spare_bytes.unwrap_or(0),
+                headroom_bytes: spare_bytes.unwrap_or_default(),
                 allowance_bytes: load.allowance_bytes(lasting_bytes),
                 free_bytes: self.free_bytes(load, lasting_bytes),
                 ..EvictionTarget::default()
@@ -398,14 +397,10 @@ impl EvictionPlanner {
         let (threshold, portion) = self.threshold_and_portion(load, projected_spare);
         // At the limit, an eviction for each new value would wear the cards. So it waits while there is
         // space.
-        let portion_min =
-            (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(projected_spare.max(0).unsigned_abs() / 2);
-        let bytes = match u64::try_from(threshold - projected_spare) {
-            Ok(shortfall) if shortfall > 0 && deletable_bytes >= portion_min => {
-                (shortfall + portion).min(deletable_bytes)
-            }
-            _ => 0,
-        };
+        let portion_min = (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(projected_spare.or_zero() / 2);
+        let headroom_bytes = projected_spare - threshold;
+        let wanted_bytes = (SignedBytes::from(portion) - headroom_bytes).or_zero().min(deletable_bytes);
+        let bytes = if headroom_bytes < 0 && deletable_bytes >= portion_min { wanted_bytes } else { 0 };
 
         let uncollected_bytes = self.reclaims.pending_bytes_after(collect);
         let is_worth_collecting = uncollected_bytes >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
@@ -415,16 +410,16 @@ impl EvictionPlanner {
         let collect = is_collection_awaited || (has_garbage && (spare < threshold || is_worth_collecting));
 
         let lasting_bytes = counted.iter().map(|disk| self.lasting_spare(disk, load));
-        let lasting_bytes = lasting_bytes.fold(self.spare_of_lagging(disks, &fits, load), i64::min);
+        let lasting_bytes = lasting_bytes.fold(self.spare_of_lagging(disks, &fits, load), Ord::min);
+        let urgent_below = SignedBytes::from(margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR);
 
         EvictionTarget {
             bytes,
             projected_spare_bytes: projected_spare,
             collect,
-            is_nearly_full: spare < 3 * threshold,
-            urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR)
-                .saturating_sub_signed(projected_spare),
-            headroom_bytes: projected_spare.saturating_sub(threshold),
+            is_nearly_full: spare < threshold.saturating_mul(3),
+            urgent_bytes: (urgent_below - projected_spare).or_zero(),
+            headroom_bytes,
             allowance_bytes: load.allowance_bytes(lasting_bytes),
             free_bytes: self.free_bytes(load, lasting_bytes),
         }
@@ -442,18 +437,18 @@ impl EvictionPlanner {
 
     /// Returns how much of `spare_bytes` is more than eviction frees in the normal course of things. If an upload
     /// could take the portions too, it would evict one after the other.
-    fn free_bytes(&self, load: Load, spare_bytes: i64) -> i64 {
+    fn free_bytes(&self, load: Load, spare_bytes: SignedBytes) -> SignedBytes {
         let (threshold, portion) =
             self.threshold_and_portion(Load { granted_ahead_bytes: 0, ..load }, spare_bytes);
-        spare_bytes.saturating_sub(threshold).saturating_sub_unsigned(portion)
+        spare_bytes - threshold - portion
     }
 
     /// Returns the least spare space among the voters with a large or unmeasured backlog that may come to
-    /// fit, or `i64::MAX` if there is none.
+    /// fit, or the maximum if there is none.
     ///
     /// Other buckets must not outgrow a voter that falls behind their uploads. Otherwise the pictures that
     /// were evicted for it until then would be lost for nothing.
-    fn spare_of_lagging(&self, disks: &[MemberDisk], fits: &[DiskFit], load: Load) -> i64 {
+    fn spare_of_lagging(&self, disks: &[MemberDisk], fits: &[DiskFit], load: Load) -> SignedBytes {
         let voters = disks.iter().zip(fits).filter(|(disk, _)| disk.role == DiskRole::Voter);
         let will_count = |disk: &MemberDisk, fit| {
             fit == DiskFit::Counts || (fit == DiskFit::Waiting && disk.awaits_snapshot)
@@ -463,24 +458,23 @@ impl EvictionPlanner {
             Backlog::Measured(complete) if will_count(disk, *fit) => Some(&**complete),
             _ => None,
         });
-        lagging.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or(i64::MAX)
+        lagging.map(|disk| self.lasting_spare(disk, load)).min().unwrap_or(SignedBytes::MAX)
     }
 
     /// Lowers a partly met `target` to the amount that a smaller `load` calls for.
     pub fn lower_target(&self, target: &mut EvictionTarget, load: Load) {
         let (threshold, portion) = self.threshold_and_portion(load, target.projected_spare_bytes);
-        let wanted_bytes =
-            portion.saturating_add_signed(threshold.saturating_sub(target.projected_spare_bytes));
-        target.bytes = target.bytes.min(wanted_bytes);
+        let wanted_bytes = SignedBytes::from(threshold) + portion - target.projected_spare_bytes;
+        target.bytes = target.bytes.min(wanted_bytes.or_zero());
     }
 
     /// Returns the spare space below which eviction starts, and the portion that it then evicts in addition.
-    fn threshold_and_portion(&self, load: Load, projected_spare: i64) -> (i64, u64) {
+    fn threshold_and_portion(&self, load: Load, projected_spare: SignedBytes) -> (u64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
         let reaction_s = (self.cycle + self.cycle / 2 + REPORT_LAG).as_secs();
         let expected_bytes =
             load.rate.saturating_mul(reaction_s).min(load.recent_bytes.saturating_mul(BURST_FACTOR));
-        let available = load.held.total_bytes().saturating_add(u64::try_from(projected_spare).unwrap_or(0));
+        let available = load.held.total_bytes().saturating_add(projected_spare.or_zero());
         let threshold = margin(load.low_mark_bytes)
             .saturating_add(expected_bytes + load.granted_ahead_bytes)
             .min(available / 2);
@@ -489,11 +483,11 @@ impl EvictionPlanner {
         let portion = portion.max(load.low_mark_bytes / PORTION_MIN_DIVISOR);
         let portion = portion.min(load.held.total_bytes() / PORTION_MAX_DIVISOR);
 
-        (i64::try_from(threshold).unwrap_or(i64::MAX), portion)
+        (threshold, portion)
     }
 
     /// Returns the spare space of a disk once it has reclaimed the deleted data.
-    fn projected_spare(&self, disk: &MemberDisk, load: Load) -> i64 {
+    fn projected_spare(&self, disk: &MemberDisk, load: Load) -> SignedBytes {
         match self.bytes_with_missed(disk) {
             Some(bytes) => disk.spare_after_reclaiming(bytes, load),
             None => self.spare_after_pending(disk, load),
@@ -502,16 +496,14 @@ impl EvictionPlanner {
 
     /// Like [`Self::projected_spare`], but as if no upload were running, and with the disk's reserve restored. If
     /// other buckets took the space of a released reserve, restoring it would use up the working space.
-    fn lasting_spare(&self, disk: &MemberDisk, load: Load) -> i64 {
+    fn lasting_spare(&self, disk: &MemberDisk, load: Load) -> SignedBytes {
         let reserve_bytes =
             if is_planted(Bug::ReleasedReserveIsFree) { 0 } else { disk.released_reserve_bytes };
-        self.projected_spare(disk, load)
-            .saturating_add(disk.arriving_bytes)
-            .saturating_sub_unsigned(reserve_bytes)
+        self.projected_spare(disk, load) + disk.arriving_bytes - reserve_bytes
     }
 
     /// Like [`Self::projected_spare`], but without the deletions that only this disk has missed.
-    fn spare_after_pending(&self, disk: &MemberDisk, load: Load) -> i64 {
+    fn spare_after_pending(&self, disk: &MemberDisk, load: Load) -> SignedBytes {
         disk.spare_after_reclaiming(self.reclaims.pending_bytes_after(disk.reclaimed_index), load)
     }
 

@@ -14,7 +14,10 @@ use super::{
     fit::DiskRole,
     planner::{Backlog, MemberDisk, margin, working_bytes},
 };
-use crate::space::disk::planted::{Bug, is_planted};
+use crate::space::disk::{
+    SignedBytes,
+    planted::{Bug, is_planted},
+};
 
 /// A member's report on its disk, together with the leader's knowledge of that member.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +67,7 @@ impl MemberReport {
 
     /// Returns whether the member may lack so many files that its current space is misleading.
     fn may_lack_much(&self, low_mark_bytes: u64) -> bool {
-        let is_short = self.space.spare_bytes < margin(low_mark_bytes).cast_signed();
+        let is_short = SignedBytes(self.space.spare_bytes) < margin(low_mark_bytes);
         self.role() != DiskRole::Voter
             || self.is_behind
             || self.space.missing_bytes() > working_bytes(low_mark_bytes)
@@ -121,13 +124,13 @@ fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, lo
 /// Converts a report into a disk, with the defaults for its id, role and backlog.
 pub fn reported_disk(report: &TellRoomResponse) -> MemberDisk {
     MemberDisk {
-        spare_bytes: report.spare_bytes,
+        spare_bytes: SignedBytes(report.spare_bytes),
         used_bytes: report.used_bytes,
         total_bytes: report.disk_bytes,
         reclaimed_index: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
         released_reserve_bytes: report.released_reserve_bytes,
-        arriving_bytes: report.arriving_bytes,
+        arriving_bytes: SignedBytes(report.arriving_bytes),
         ..MemberDisk::default()
     }
 }
@@ -135,11 +138,11 @@ pub fn reported_disk(report: &TellRoomResponse) -> MemberDisk {
 /// Predicts the disk of `report` with all files. Returns `None` until both members have measured their
 /// capacity.
 fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Option<MemberDisk> {
-    let larger_by = capacity_for_data(report)?.saturating_sub(capacity_for_data(reference)?);
-    let spare_bytes = reference.spare_bytes.saturating_add(larger_by);
+    let larger_by = capacity_for_data(report)? - capacity_for_data(reference)?;
+    let spare_bytes = SignedBytes(reference.spare_bytes) + larger_by;
     Some(MemberDisk {
         spare_bytes,
-        used_bytes: report.used_bytes.saturating_add_signed(report.spare_bytes.saturating_sub(spare_bytes)),
+        used_bytes: (SignedBytes(report.spare_bytes) + report.used_bytes - spare_bytes).or_zero(),
         total_bytes: report.disk_bytes,
         ..reported_disk(reference)
     })
@@ -147,9 +150,9 @@ fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Opt
 
 /// Returns the capacity, if measured, without the reserve file and the cache of thumbnails. These count as
 /// parts of the store, but differ between boards.
-fn capacity_for_data(report: &TellRoomResponse) -> Option<i64> {
+fn capacity_for_data(report: &TellRoomResponse) -> Option<SignedBytes> {
     let reserve_bytes = Reserve::bytes_for(reported_disk(report).size_bytes());
-    Some(report.capacity_bytes?.saturating_sub_unsigned(reserve_bytes.saturating_add(report.cache_bytes)))
+    Some(SignedBytes(report.capacity_bytes?) - reserve_bytes - report.cache_bytes)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::{
     planner::{EvictionPlanner, Load, MemberDisk, working_bytes},
     remedy,
 };
-use crate::space::disk::{DiskReview, StalledVoter, UnfitDisk};
+use crate::space::disk::{DiskReview, SignedBytes, StalledVoter, UnfitDisk};
 
 /// A voter is named for shortening the history when its other files have cost 1/n of the peak, and until that
 /// cost has halved.
@@ -72,7 +72,8 @@ pub fn review(
         let is_unfit = is_left_out && complete.spare_bytes <= 0 && (is_full_first || lacks_files);
 
         if is_unfit {
-            let needed_bytes = working_bytes(load.low_mark_bytes) + complete.spare_bytes.unsigned_abs();
+            let needed_bytes =
+                (SignedBytes::from(working_bytes(load.low_mark_bytes)) - complete.spare_bytes).or_zero();
             let remedy = match member.disk.role {
                 // No deletion would reach it.
                 DiskRole::StalledVoter => String::new(),
@@ -104,8 +105,7 @@ fn stalled_voters(disks: &[ClassifiedDisk], least_used_bytes: u64, load: Load) -
         let extra_bytes = complete.used_bytes.saturating_sub(least_used_bytes);
         // The boards' logs and databases differ by less than the working space.
         let has_other_files = extra_bytes >= working_bytes(load.low_mark_bytes);
-        let would_fit =
-            complete.spare_bytes.saturating_add_unsigned(extra_bytes) >= load.spare_minimum().voter_bytes;
+        let would_fit = complete.spare_bytes + extra_bytes >= load.spare_minimum().voter_bytes;
         if has_other_files && would_fit { extra_bytes } else { 0 }
     };
 
@@ -124,7 +124,7 @@ fn shortens_history(disk: Occupancy, least_used_bytes: u64, load: Load, is_named
     let extra_bytes = disk.used_bytes - least_used_bytes;
 
     // Pictures also expire. Then the disk has the space that they took.
-    let could_regain = disk.spare_bytes >= (lost_bytes + working_bytes / 2).cast_signed();
+    let could_regain = disk.spare_bytes >= lost_bytes + working_bytes / 2;
 
     let hysteresis = if is_named { 2 } else { 1 };
     let threshold_bytes = peak_bytes / SHORTENED_DIVISOR / hysteresis;
@@ -147,7 +147,7 @@ mod tests {
         is_named: bool,
     ) -> DiskReview {
         let voter = |id, used_bytes, spare_bytes, fit| {
-            let current = Occupancy { spare_bytes, used_bytes };
+            let current = Occupancy { spare_bytes: SignedBytes(spare_bytes), used_bytes };
             let role = DiskRole::Voter;
             let disk = CandidateDisk {
                 role,

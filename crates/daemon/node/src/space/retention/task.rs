@@ -35,7 +35,7 @@ use crate::{
     Error,
     blobs::local::arriving::CLIP_MAX_BYTES,
     space::disk::{
-        DiskReview,
+        DiskReview, SignedBytes,
         allowance::MeasuredWrites,
         grants::{ReportedClaims, Scope},
         planted::{Bug, is_planted},
@@ -84,7 +84,7 @@ struct LeaderState {
     granted_ahead_bytes: u64,
     /// How much more this disk could take than a quorum of the disks, at the last poll. An idle cluster without
     /// anything to evict is not polled.
-    own_lead_bytes: i64,
+    own_lead_bytes: SignedBytes,
     /// Whether this node has begun a pass since it became the leader.
     has_started: bool,
     /// Whether the peaks of the other members have been taken into account.
@@ -264,9 +264,8 @@ impl RetentionTask {
     }
 
     /// Returns how much a quorum of the disks can take, or this disk on a follower, if the trashes are purged.
-    fn disk_room_bytes(&self, own_report: &Report) -> i64 {
-        let room_bytes = room_without_deleting(own_report).saturating_sub(self.leader.own_lead_bytes);
-        room_bytes.saturating_add_unsigned(self.view.held.total_bytes())
+    fn disk_room_bytes(&self, own_report: &Report) -> SignedBytes {
+        room_without_deleting(own_report) - self.leader.own_lead_bytes + self.view.held.total_bytes()
     }
 
     /// Notes which multipart uploads have a request running. Only a bucket that evicts has all boards polled all the
@@ -309,8 +308,8 @@ impl RetentionTask {
         self.view = host.read_view().await?;
 
         let nominal_bytes = StoredBytes::nominal(&self.view.buckets, &self.view.trashes).total_bytes();
-        let shared_bytes = nominal_bytes.cast_signed() - self.view.held.total_bytes().cast_signed();
-        host.disk().shared_bytes.store(shared_bytes, Ordering::Relaxed);
+        let shared_bytes = SignedBytes::from(nominal_bytes) - self.view.held.total_bytes();
+        host.disk().shared_bytes.store(shared_bytes.0, Ordering::Relaxed);
         self.publish_reclaiming(host);
 
         let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
@@ -377,7 +376,7 @@ impl RetentionTask {
     async fn adopt_leader_report(
         &mut self,
         host: &mut impl Host,
-        estimated_bytes: i64,
+        estimated_bytes: SignedBytes,
         writes: MeasuredWrites,
     ) -> Option<u64> {
         if host.disk().allowance.left_bytes().is_none() {
@@ -385,8 +384,8 @@ impl RetentionTask {
         }
 
         let report = self.reports.poll_leader(host).await?;
-        host.disk().headroom.measured(report.headroom_bytes);
-        host.disk().allowance.measured(report.allowance_bytes.unwrap_or(estimated_bytes), writes);
+        host.disk().headroom.measured(report.headroom_bytes.map(SignedBytes));
+        host.disk().allowance.measured(report.allowance_bytes.map_or(estimated_bytes, SignedBytes), writes);
 
         if report.allowance_bytes.is_some() {
             if !is_planted(Bug::FollowerAdoptsNoPeak) {
@@ -437,10 +436,9 @@ impl RetentionTask {
         let claims = host.disk().grants.counted_claims();
         let coming_bytes =
             claims.iter().map(|(_, claim)| claim.granted_bytes.saturating_sub(claim.arrived_bytes));
-        let left_bytes = reading.space.spare_bytes().saturating_sub(self.leader.own_lead_bytes);
-        let left_bytes = left_bytes.saturating_sub_unsigned(coming_bytes.sum());
+        let left_bytes = reading.spare_bytes() - self.leader.own_lead_bytes - coming_bytes.sum::<u64>();
 
-        let is_nearly_full = left_bytes < margin(reading.space.low_mark_bytes).cast_signed();
+        let is_nearly_full = left_bytes < margin(reading.space.low_mark_bytes);
         is_nearly_full && (reading.has_much_garbage() || reading.uncollected_bytes > 0 && !claims.is_empty())
     }
 
@@ -525,5 +523,5 @@ impl RetentionTask {
 }
 
 fn is_allowance_below(host: &impl Host, bytes: u64) -> bool {
-    host.disk().allowance.left_bytes().is_some_and(|left| left.saturating_sub_unsigned(bytes) < 0)
+    host.disk().allowance.left_bytes().is_some_and(|left| left < bytes)
 }

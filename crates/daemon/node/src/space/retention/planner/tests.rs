@@ -4,7 +4,9 @@ use super::*;
 
 #[test]
 fn cache_takes_neither_working_space_nor_the_last_of_the_margin() {
-    let growth = |spare, allowance| cache_growth_bytes(spare, 400, allowance);
+    let growth = |spare, allowance: Option<i64>| {
+        cache_growth_bytes(SignedBytes(spare), 400, allowance.map(SignedBytes))
+    };
     assert_eq!(
         [growth(10_000, None), growth(450, None), growth(400, None), growth(-1, None)],
         [4_950, 50, 0, 0]
@@ -34,7 +36,7 @@ struct Boards {
 impl Boards {
     fn new(spare: u64) -> Boards {
         let disk = MemberDisk {
-            spare_bytes: spare as i64,
+            spare_bytes: spare.into(),
             used_bytes: 0,
             reclaimed_index: 0,
             ..MemberDisk::default()
@@ -61,11 +63,11 @@ impl Boards {
         // The leader sees the disks as they were a second ago.
         let reported = self.disks.clone();
 
-        let has_space = self.disks.iter().filter(|disk| disk.spare_bytes >= rate as i64).count() >= 2;
+        let has_space = self.disks.iter().filter(|disk| disk.spare_bytes >= rate).count() >= 2;
         if has_space {
             self.held += rate;
             for disk in &mut self.disks {
-                disk.spare_bytes -= rate as i64;
+                disk.spare_bytes = disk.spare_bytes - rate;
                 disk.used_bytes += rate;
             }
         } else {
@@ -75,7 +77,7 @@ impl Boards {
         for (position, (due, bytes)) in self.garbage.iter().enumerate() {
             for (disk, due) in self.disks.iter_mut().zip(due) {
                 if *due == self.second {
-                    disk.spare_bytes += *bytes as i64;
+                    disk.spare_bytes = disk.spare_bytes + *bytes;
                     disk.used_bytes -= *bytes;
                     disk.reclaimed_index = disk.reclaimed_index.max(position as u64 + 1);
                 }
@@ -125,7 +127,7 @@ fn idle(held_bytes: u64) -> Load {
 #[test]
 fn nothing_goes_unless_a_quorum_gains_space() {
     let disk = |spare: i64| MemberDisk {
-        spare_bytes: spare * MB as i64,
+        spare_bytes: SignedBytes(spare * MB as i64),
         used_bytes: 0,
         reclaimed_index: 0,
         ..MemberDisk::default()
@@ -141,7 +143,7 @@ fn nothing_goes_unless_a_quorum_gains_space() {
 
 fn disk(spare_mb: i64, used_mb: u64) -> MemberDisk {
     MemberDisk {
-        spare_bytes: spare_mb * MB as i64,
+        spare_bytes: SignedBytes(spare_mb * MB as i64),
         used_bytes: used_mb * MB,
         reclaimed_index: 0,
         ..MemberDisk::default()
@@ -212,7 +214,7 @@ fn a_voter_that_does_not_count_is_part_of_the_quorum_while_it_has_space() {
 fn other_buckets_do_not_outgrow_a_voter_that_lags_and_can_fit() {
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     let allowance = |third| {
-        first_target(&[disk(9_000, 12_000), disk(9_000, 12_000), third], load).allowance_bytes / MB as i64
+        first_target(&[disk(9_000, 12_000), disk(9_000, 12_000), third], load).allowance_bytes.0 / MB as i64
     };
     assert_eq!(allowance(MemberDisk { backlog: Backlog::Unmeasured, ..disk(100, 2_000) }), 100 + 5_000 - 512);
     assert_eq!(allowance(lacking(100, -3_000)), -3_000 + 5_000 - 512);
@@ -238,7 +240,7 @@ fn a_disk_that_the_quorum_needs_counts_whatever_fills_it() {
 #[test]
 fn other_buckets_leave_the_working_space_on_the_smallest_disk() {
     let load = Load { quorum: 2, ..idle(1_000 * MB) };
-    let allowance = |disks: &[MemberDisk]| first_target(disks, load).allowance_bytes / MB as i64;
+    let allowance = |disks: &[MemberDisk]| first_target(disks, load).allowance_bytes.0 / MB as i64;
     assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 2_000)]), 300 + 500 - 512);
     assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 9_000)]), 9_000 + 500 - 512);
     assert_eq!(working_bytes(u64::MAX), 1 << 30);
@@ -325,7 +327,7 @@ fn deletion_waits_until_space_is_reclaimed() {
 #[test]
 fn a_board_that_something_else_has_filled_does_not_count() {
     let disk = |spare: i64, used: u64| MemberDisk {
-        spare_bytes: spare,
+        spare_bytes: SignedBytes(spare),
         used_bytes: used * MB,
         reclaimed_index: 9,
         ..MemberDisk::default()
@@ -348,7 +350,7 @@ fn reclaim_is_urgent_only_when_space_is_short_or_much() {
         let mut planner = EvictionPlanner::default();
         planner.record_deletion(deleted, 7, start);
         let disk = MemberDisk {
-            spare_bytes: spare as i64,
+            spare_bytes: spare.into(),
             used_bytes: 0,
             reclaimed_index: 3,
             ..MemberDisk::default()
@@ -376,7 +378,7 @@ fn a_board_counts_up_to_a_quarter_of_its_disk_in_other_files() {
 fn a_frozen_copy_is_dropped_only_if_that_is_urgent_and_helps() {
     let cases = [(199, 100), (200, 100), (199, 99), (-100, 100)];
     assert_eq!(
-        cases.map(|(spare, frozen)| needs_frozen_space(spare, frozen, 1_600)),
+        cases.map(|(spare, frozen)| needs_frozen_space(SignedBytes(spare), frozen, 1_600)),
         [true, false, false, false]
     );
 }
@@ -407,8 +409,9 @@ fn a_target_is_lowered_to_the_shortfall_and_a_portion_but_never_raised() {
     // The margin is 800 bytes, and a portion 100.
     let held = StoredBytes { file_bytes: 100_000, ..StoredBytes::default() };
     let load = Load { held, low_mark_bytes: 1_600, ..Load::default() };
-    for (bytes, projected_spare_bytes, expected) in [(5_000, 500, 400), (5_000, 1_000, 0), (50, 500, 50)] {
-        let mut target = EvictionTarget { bytes, projected_spare_bytes, ..EvictionTarget::default() };
+    for (bytes, spare, expected) in [(5_000, 500, 400), (5_000, 1_000, 0), (50, 500, 50)] {
+        let mut target =
+            EvictionTarget { bytes, projected_spare_bytes: SignedBytes(spare), ..EvictionTarget::default() };
         EvictionPlanner::default().lower_target(&mut target, load);
         assert_eq!(target.bytes, expected);
     }

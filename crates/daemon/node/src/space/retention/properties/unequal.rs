@@ -277,7 +277,7 @@ impl World {
         let leader = self.cluster.leader();
         let counted = leader.task.verdicts.iter().filter(|member| member.fit == DiskFit::Counts);
         self.counted = counted.map(|member| member.id).collect();
-        self.allowance_bytes = leader.disk.allowance.left_bytes().unwrap();
+        self.allowance_bytes = leader.disk.allowance.left_bytes().unwrap().0;
 
         let kept_bytes = self.cluster.store.usage.bytes;
         let is_evicting = kept_bytes < self.pictures.bytes || pass.has_failed;

@@ -151,7 +151,7 @@ impl Disks {
                 reclaimed_index: self.reclaimed_index,
                 uncollected_bytes: reading.uncollected_bytes,
                 released_reserve_bytes: self.released_bytes(),
-                arriving_bytes: reading.arriving_bytes(stored_bytes),
+                arriving_bytes: reading.arriving_bytes(stored_bytes).0,
                 ..Report::default()
             })
         };
