@@ -8,14 +8,7 @@
 //! - a write waits for [`SPACE_TIMEOUT`] at most, and at most [`WRITES_MAX`] wait; others are refused as usual;
 //! - a waiting write has not been proposed, so it can still be refused.
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Instant,
-};
+use std::{collections::VecDeque, sync::Arc, time::Instant};
 
 use replica::{
     Command, Operation,
@@ -23,7 +16,7 @@ use replica::{
 };
 
 use super::Request;
-use crate::space::disk::SPACE_TIMEOUT;
+use crate::space::disk::{SPACE_TIMEOUT, eviction::Eviction};
 
 /// The most writes that may wait. Each is at most 64 KiB, unless it is a transaction.
 const WRITES_MAX: usize = 512;
@@ -32,15 +25,14 @@ const TRANSACTIONS_MAX_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Default)]
 pub struct BlockedWrites {
-    /// Whether space will be reclaimed without intervention.
-    is_reclaiming: Arc<AtomicBool>,
+    eviction: Arc<Eviction>,
     /// The waiting writes with their times of arrival, oldest first.
     writes: VecDeque<(Instant, Request)>,
 }
 
 impl BlockedWrites {
-    pub fn new(is_reclaiming: Arc<AtomicBool>) -> BlockedWrites {
-        BlockedWrites { is_reclaiming, writes: VecDeque::new() }
+    pub fn new(eviction: Arc<Eviction>) -> BlockedWrites {
+        BlockedWrites { eviction, writes: VecDeque::new() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -55,7 +47,7 @@ impl BlockedWrites {
         is_refusing: impl FnOnce() -> bool,
         now: Instant,
     ) -> Option<Request> {
-        if self.is_reclaiming.load(Ordering::Relaxed)
+        if self.eviction.get().is_reclaiming
             && self.writes.len() < WRITES_MAX
             && matches!(&request, Request::Write { command, .. } if command.operation.spec().needs_space())
             && is_refusing()
@@ -110,6 +102,7 @@ mod tests {
 
     use super::*;
     use crate::engine::ReplyTo;
+    use crate::space::disk::eviction::EvictionState;
 
     fn request(operation: Operation) -> Request {
         let reply = ReplyTo::Queue(0, unbounded_channel().0);
@@ -127,10 +120,16 @@ mod tests {
         request(Operation::Put { key, value, condition: Condition::Always, expires: None })
     }
 
+    fn reclaiming() -> Arc<Eviction> {
+        let eviction = Arc::new(Eviction::default());
+        eviction.publish(EvictionState { is_reclaiming: true, ..EvictionState::default() });
+        eviction
+    }
+
     #[test]
     fn writes_wait_briefly_for_reclaimed_space() {
-        let is_coming = Arc::new(AtomicBool::new(false));
-        let mut waiting = BlockedWrites::new(is_coming.clone());
+        let eviction = Arc::new(Eviction::default());
+        let mut waiting = BlockedWrites::new(eviction.clone());
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
         assert!(
@@ -138,7 +137,7 @@ mod tests {
             "nothing frees space, so it is refused at once"
         );
 
-        is_coming.store(true, Ordering::Relaxed);
+        eviction.publish(reclaiming().get());
         assert!(waiting.block_if_full(put(), || false, start).is_some(), "there is space");
         let read = Request::Read { reply: ReplyTo::Queue(0, unbounded_channel().0) };
         assert!(waiting.block_if_full(read, || true, start).is_some());
@@ -155,7 +154,7 @@ mod tests {
 
     #[test]
     fn only_so_many_writes_wait() {
-        let mut waiting = BlockedWrites::new(Arc::new(AtomicBool::new(true)));
+        let mut waiting = BlockedWrites::new(reclaiming());
         let now = Instant::now();
         let refused =
             (0..WRITES_MAX + 3).filter(|_| waiting.block_if_full(put(), || true, now).is_some()).count();
@@ -171,7 +170,7 @@ mod tests {
         let writes = vec![(key, TransactionWrite::Put { value, expires: None })];
         let large = Operation::Transact(Transaction::new(conditions, writes, Metadata::default()).unwrap());
 
-        let mut waiting = BlockedWrites::new(Arc::new(AtomicBool::new(true)));
+        let mut waiting = BlockedWrites::new(reclaiming());
         let now = Instant::now();
         let held =
             (0..WRITES_MAX).filter(|_| waiting.block_if_full(request(large.clone()), || true, now).is_none());

@@ -60,9 +60,14 @@ use self::{
     ticker::Ticker,
 };
 use crate::{
-    access::security::revocations::Revocations, blobs::local::inventory::Inventory,
-    cluster::live_settings::LiveSettings, data::watch::ChangeHistory, engine::active_state::ActiveState,
-    fatal::FatalErrors, monitoring::counters::Counters, space::disk::allowance::Allowance,
+    access::security::revocations::Revocations,
+    blobs::local::inventory::Inventory,
+    cluster::live_settings::LiveSettings,
+    data::watch::ChangeHistory,
+    engine::active_state::ActiveState,
+    fatal::FatalErrors,
+    monitoring::counters::Counters,
+    space::disk::{allowance::Allowance, eviction::Eviction},
 };
 
 pub use offered_snapshot::OfferedSnapshot;
@@ -124,8 +129,7 @@ pub struct EngineContext {
     pub fatal: FatalErrors,
     /// How many client requests may wait in the inbox.
     pub requests_max: usize,
-    /// Whether full disks will regain space without intervention, in which case writes wait for it.
-    pub is_reclaiming: Arc<AtomicBool>,
+    pub eviction: Arc<Eviction>,
     pub allowance: Arc<Allowance>,
 }
 
@@ -194,7 +198,7 @@ impl Engine {
             status_sender,
             tickets: BTreeMap::new(),
             next_ticket: 1,
-            blocked_writes: BlockedWrites::new(context.is_reclaiming),
+            blocked_writes: BlockedWrites::new(context.eviction),
             allowance: context.allowance,
             revocations: context.revocations,
             generation,

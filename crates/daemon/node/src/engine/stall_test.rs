@@ -228,7 +228,7 @@ fn engine(
             counts: Arc::default(),
             fatal,
             requests_max: 16,
-            is_reclaiming: Arc::default(),
+            eviction: Arc::default(),
             allowance: Arc::new(crate::space::disk::allowance::Allowance::new(Arc::default())),
         },
     );

@@ -146,7 +146,7 @@ fn run(
         counts: node.counts.clone(),
         fatal,
         requests_max: node.config.limits.requests_queued,
-        is_reclaiming: node.disk.is_reclaiming.clone(),
+        eviction: node.disk.eviction.clone(),
         allowance: node.disk.allowance.clone(),
     };
 

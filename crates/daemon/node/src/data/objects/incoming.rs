@@ -3,11 +3,7 @@
 //! Small values stay in memory and become part of the log. Larger ones become *blobs*: they go to the disks
 //! of this node and of its peers as they arrive, so memory use does not grow with their size.
 
-use std::{
-    net::IpAddr,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use md5::{Digest as _, Md5};
@@ -167,7 +163,7 @@ impl IncomingValue {
         admission: Admission,
     ) -> Result<IncomingValue, Error> {
         let permit = node.blobs.uploads.try_acquire(from).ok_or_else(too_many_uploads)?;
-        if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
+        if member(node)?.engine.status().refusing && !node.disk.eviction.get().is_reclaiming {
             return Err(refused(node, Failure::NoSpace));
         }
 

@@ -6,6 +6,7 @@
 
 pub mod allowance;
 mod compaction;
+pub mod eviction;
 mod forecast;
 pub mod grants;
 mod headroom;
@@ -18,7 +19,7 @@ mod usage;
 use std::{
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -33,6 +34,7 @@ use tokio::{
 
 use self::{
     allowance::Allowance,
+    eviction::Eviction,
     forecast::Forecast,
     grants::{Claimant, Grants},
     headroom::Headroom,
@@ -160,14 +162,7 @@ pub struct Disk {
     /// Notified when the leader, which had found this disk too small for all data, finds that the data fits.
     pub has_come_to_fit: Notify,
     was_too_small: AtomicBool,
-    /// Whether buckets evict their oldest values when disks are nearly full. If so, new data waits for space.
-    pub is_reclaiming: Arc<AtomicBool>,
-    /// The bytes that the evicting buckets keep, however full the disks are.
-    pub protected_bytes: AtomicU64,
-    /// How far the eviction of a whole file has taken those buckets below `protected_bytes`.
-    pub overshoot_bytes: AtomicU64,
-    /// By how much the sizes of those buckets and of the trashes exceed what deleting them would free.
-    pub shared_bytes: AtomicI64,
+    pub eviction: Arc<Eviction>,
     pub headroom: Headroom,
     pub allowance: Arc<Allowance>,
     pub grants: Arc<Grants>,
@@ -191,10 +186,7 @@ impl Disk {
             is_short_for_snapshot: AtomicBool::new(false),
             has_come_to_fit: Notify::new(),
             was_too_small: AtomicBool::new(false),
-            is_reclaiming: Arc::default(),
-            protected_bytes: AtomicU64::new(0),
-            overshoot_bytes: AtomicU64::new(0),
-            shared_bytes: AtomicI64::new(0),
+            eviction: Arc::default(),
             headroom: Headroom::default(),
             allowance: Arc::new(Allowance::new(grants.clone())),
             grants,
@@ -221,7 +213,7 @@ impl Disk {
         let mut readings = self.space.subscribe();
         let reading = self.reading();
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
-        if !self.is_reclaiming.load(Ordering::Relaxed) && !reading.has_much_garbage() {
+        if !self.eviction.get().is_reclaiming && !reading.has_much_garbage() {
             return has_space(&reading.space);
         }
 
@@ -262,6 +254,10 @@ impl Disk {
         now: Instant,
     ) -> wire::ClaimSpaceResponse {
         self.grants.decide(board, request, self.allowance.unmeasured_bytes(), now)
+    }
+
+    pub fn low_mark_bytes(&self) -> u64 {
+        self.space.borrow().low_mark_bytes
     }
 
     /// Returns the log index up to which deleted values have been compacted out of the state's tables.

@@ -6,7 +6,7 @@
 //!
 //! The bucket's size is checked again when the write is applied; that is the only check for small values.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 
 use proto::v1::{ClaimSpaceRequest, ClaimSpaceResponse, ClaimVerdict, Reason};
 use replica::{
@@ -24,6 +24,7 @@ use crate::{
     error::{exceeds_bucket, not_executed, over_budget, rejected, room_in_use, space_reserved},
     space::disk::{
         Disk, SignedBytes,
+        eviction::EvictionState,
         grants::{Claim, Progress},
     },
 };
@@ -285,11 +286,11 @@ async fn disk_room_bytes(node: &Node, size: u64) -> Result<u64, Error> {
 
     let (buckets, trashes) =
         read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
-    let shared_bytes = SignedBytes(node.disk.shared_bytes.load(Ordering::Relaxed));
+    let EvictionState { shared_bytes, protected_bytes, .. } = node.disk.eviction.get();
     let held_bytes =
         (SignedBytes::from(StoredBytes::nominal(&buckets, &trashes).total_bytes()) - shared_bytes).or_zero();
     let spare_bytes = spare_bytes + reading.uncollected_bytes + reading.cache_bytes;
-    Ok(room_bytes(spare_bytes, held_bytes, node.disk.protected_bytes.load(Ordering::Relaxed)))
+    Ok(room_bytes(spare_bytes, held_bytes, protected_bytes))
 }
 
 /// Adds the deletable bytes to the spare space. `protected_bytes` of the `held_bytes` are never evicted.

@@ -81,10 +81,11 @@ pub fn space_report(node: &Node) -> Report {
 
 /// Completes a report with the limits that the retention task has published on `disk`.
 pub fn with_limits(report: Report, disk: &Disk) -> Report {
+    let eviction = disk.eviction.get();
     Report {
-        overshoot_bytes: disk.overshoot_bytes.load(Ordering::Relaxed),
+        overshoot_bytes: eviction.overshoot_bytes,
         headroom_bytes: disk.headroom.cluster_bytes().map(|bytes| bytes.0),
-        protected_bytes: disk.protected_bytes.load(Ordering::Relaxed),
+        protected_bytes: eviction.protected_bytes,
         allowance_bytes: disk.allowance.left_bytes().map(|bytes| bytes.0),
         grantable_bytes: disk.grants.grantable_bytes(),
         ..report
@@ -159,7 +160,7 @@ impl DiskReports {
             .collect();
         reports.insert(status.id, MemberReport::of_leader(own_report));
 
-        let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
+        let low_mark_bytes = host.disk().low_mark_bytes();
         let DiskProjection { mut disks, to_measure } = project(&reports, status.id, low_mark_bytes);
         if to_measure.contains(&status.id) {
             host.request_capacity();

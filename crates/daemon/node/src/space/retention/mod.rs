@@ -70,8 +70,6 @@ mod task;
 mod trash;
 mod view;
 
-use std::sync::atomic::Ordering;
-
 use crate::{Node, space::disk::SignedBytes};
 
 pub use admission::Admission;
@@ -106,7 +104,7 @@ pub fn cache_growth_bytes(node: &Node) -> u64 {
 /// Returns whether the frozen copies of the state must be dropped, because eviction counts on their space.
 pub(crate) fn needs_frozen_space(disk: &crate::space::disk::Disk) -> bool {
     let space = *disk.space.borrow();
-    disk.is_reclaiming.load(Ordering::Relaxed)
+    disk.eviction.get().is_reclaiming
         && planner::needs_frozen_space(
             SignedBytes(space.spare_bytes()),
             disk.reading().frozen.exclusive_bytes,

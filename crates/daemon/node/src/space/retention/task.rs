@@ -11,7 +11,7 @@
 //! - The *peak* is the most that those buckets have held. Eviction stops at half of it (see `peak`).
 //! - A *newcomer* is a learner that is to become a voter.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use replica::Input;
 use tokio::time::Instant;
@@ -37,6 +37,7 @@ use crate::{
     space::disk::{
         DiskReview, SignedBytes,
         allowance::MeasuredWrites,
+        eviction::EvictionState,
         grants::{ReportedClaims, Scope},
         planted::{Bug, is_planted},
         room::{OpenMultipart, Room},
@@ -187,7 +188,7 @@ impl RetentionTask {
 
         let awaits_measurement = !review.is_complete;
         host.disk().findings.lock().unwrap().review = review;
-        self.publish_reclaiming(host);
+        self.publish_eviction(host);
         host.disk().headroom.measured(can_free.then_some(target.headroom_bytes));
 
         self.abort_idle_multipart(host).await?;
@@ -213,7 +214,7 @@ impl RetentionTask {
     async fn run_as_follower(&mut self, host: &mut impl Host) {
         self.leader = LeaderState::default();
         host.disk().findings.lock().unwrap().review = DiskReview::default();
-        self.publish_reclaiming(host);
+        self.publish_eviction(host);
 
         let measurement = Measurement::begin(host);
         let estimate =
@@ -307,28 +308,31 @@ impl RetentionTask {
     async fn refresh_view(&mut self, host: &mut impl Host) -> Result<(), Error> {
         self.view = host.read_view().await?;
 
-        let nominal_bytes = StoredBytes::nominal(&self.view.buckets, &self.view.trashes).total_bytes();
-        let shared_bytes = SignedBytes::from(nominal_bytes) - self.view.held.total_bytes();
-        host.disk().shared_bytes.store(shared_bytes.0, Ordering::Relaxed);
-        self.publish_reclaiming(host);
-
-        let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
+        let low_mark_bytes = host.disk().low_mark_bytes();
         host.disk().allowance.set_working_space(self.view.working_space(low_mark_bytes));
         self.update_peak(host).await;
         Ok(())
     }
 
-    /// Tells the rest of the node whether eviction can free space, in which case writes wait for that space.
-    fn publish_reclaiming(&self, host: &impl Host) {
-        let is_blocked = host.disk().findings.lock().unwrap().review.blocks_quorum;
-        host.disk().is_reclaiming.store(self.view.held.total_bytes() > 0 && !is_blocked, Ordering::Relaxed);
+    /// Tells the rest of the node what eviction can free, by the view, the peak and the review of the disks.
+    fn publish_eviction(&self, host: &impl Host) {
+        let disk = host.disk();
+        let is_blocked = disk.findings.lock().unwrap().review.blocks_quorum;
+        let held_bytes = self.view.held.total_bytes();
+        let nominal_bytes = StoredBytes::nominal(&self.view.buckets, &self.view.trashes).total_bytes();
+
+        disk.eviction.publish(EvictionState {
+            is_reclaiming: held_bytes > 0 && !is_blocked,
+            protected_bytes: self.peak.persistent_limit_bytes(),
+            overshoot_bytes: self.peak.overshoot_bytes(),
+            shared_bytes: SignedBytes::from(nominal_bytes) - held_bytes,
+        });
     }
 
     /// Updates the peak from the view, publishes the resulting limit, and saves the peak if necessary.
     async fn update_peak(&mut self, host: &mut impl Host) {
         let unsaved = self.peak.observe(&self.view);
-        host.disk().protected_bytes.store(self.peak.persistent_limit_bytes(), Ordering::Relaxed);
-        host.disk().overshoot_bytes.store(self.peak.overshoot_bytes(), Ordering::Relaxed);
+        self.publish_eviction(host);
         if let Some(unsaved) = unsaved {
             host.save_peak(unsaved).await;
         }
@@ -356,7 +360,7 @@ impl RetentionTask {
             rate: self.inflow.rate.per_s(),
             recent_bytes: self.inflow.rate.recent_bytes(),
             granted_ahead_bytes: self.leader.granted_ahead_bytes,
-            low_mark_bytes: host.disk().space.borrow().low_mark_bytes,
+            low_mark_bytes: host.disk().low_mark_bytes(),
         }
     }
 
@@ -367,7 +371,7 @@ impl RetentionTask {
         let ahead = claims
             .map(|claim| claim.granted_bytes.saturating_sub(claim.arrived_bytes).min(claim.arrived_bytes));
 
-        let working_bytes = working_bytes(host.disk().space.borrow().low_mark_bytes);
+        let working_bytes = working_bytes(host.disk().low_mark_bytes());
         ahead.sum::<u64>().min((self.view.held.file_bytes / AHEAD_DIVISOR).max(working_bytes))
     }
 
@@ -445,7 +449,7 @@ impl RetentionTask {
     /// Returns whether a low allowance calls for a collection now, and if so restarts the interval. Users
     /// whose writes are refused delete something, and should not wait long for the space.
     fn take_due_collection(&mut self, host: &impl Host) -> bool {
-        let working_bytes = working_bytes(host.disk().space.borrow().low_mark_bytes);
+        let working_bytes = working_bytes(host.disk().low_mark_bytes());
         let is_low = is_allowance_below(host, working_bytes);
         let collected_at = &mut self.leader.collected_at;
         let is_due = is_low && collected_at.is_none_or(|at| host.now() - at >= REFUSING_COLLECT_PERIOD);

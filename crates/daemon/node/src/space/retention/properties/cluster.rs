@@ -3,10 +3,7 @@
 //! The boards share one state, in which a write takes effect at once. The test describes their disks before
 //! each pass. A board's id is its index.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use raft::{Index, Intent, LogId, Membership, NodeId, RoleName, Term};
@@ -97,7 +94,7 @@ impl Board {
     }
 
     pub fn limit_bytes(&self) -> u64 {
-        self.disk.protected_bytes.load(Ordering::Relaxed)
+        self.disk.eviction.get().protected_bytes
     }
 }
 
