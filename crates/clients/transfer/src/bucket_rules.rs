@@ -7,10 +7,14 @@ use client::{Client, Error, Kind};
 use proto::v1::{self, BucketRules, WhenFull};
 use rules::cli_values::Retention;
 
+/// The lowest rank of an object that eviction has skipped.
+const SKIPPED_RANK: u64 = 1 << 63;
+
 /// The attributes of an object that retention rules depend on.
 #[derive(Clone, Copy, Debug)]
 struct AgedObject {
-    revision: u64,
+    /// See [`eviction_rank`].
+    rank: u64,
     bytes: u64,
     /// Milliseconds since the last write; `None` if that is not certain.
     age_ms: Option<u64>,
@@ -52,22 +56,32 @@ pub fn deletes_oldest(bucket: &v1::Bucket) -> bool {
     bucket.rules.is_some_and(|rules| rules.when_full() == WhenFull::DeleteOldest)
 }
 
+/// Returns the place of the object with this revision in the order of eviction. One that eviction has passed is
+/// within its camera's share, and comes after all others.
+pub(crate) fn eviction_rank(bucket: &v1::Bucket, revision: u64) -> u64 {
+    if revision <= bucket.evicted_through { revision | SKIPPED_RANK } else { revision }
+}
+
 /// Computes the loss when `rules` replace `old`. An object of uncertain age counts as too old if the new
 /// rules keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
 fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) -> RuleChangeLoss {
-    objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);
+    let is_old = |object: &AgedObject| match object.age_ms {
+        Some(age_ms) => rules.keep_s > 0 && age_ms > rules.keep_s.saturating_mul(1_000),
+        None => is_shorter,
+    };
+    // A share protects no object from its age.
+    objects.sort_unstable_by_key(
+        |object| if is_old(object) { object.rank & !SKIPPED_RANK } else { object.rank },
+    );
+
     let mut remaining_bytes: u64 = objects.iter().map(|object| object.bytes).sum();
     let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest && rules.max_bytes > 0;
 
     let mut loss = RuleChangeLoss::default();
     for object in objects {
-        let is_old = match object.age_ms {
-            Some(age_ms) => rules.keep_s > 0 && age_ms > rules.keep_s.saturating_mul(1_000),
-            None => is_shorter,
-        };
         let is_over_limit = deletes_oldest && remaining_bytes > rules.max_bytes;
-        if is_old || is_over_limit {
+        if is_old(&object) || is_over_limit {
             remaining_bytes -= object.bytes;
             loss.objects += 1;
             loss.bytes += object.bytes;
@@ -101,6 +115,7 @@ pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
 async fn list_objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<AgedObject>, Error> {
     let creation_times = buckets.iter().filter_map(|bucket| bucket.created).filter(|time| time.certain);
     let first_date = creation_times.map(|time| time.ms).min();
+    let bucket = buckets.iter().find(|bucket| bucket.name == name).cloned().unwrap_or_default();
 
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
     let mut objects = Vec::new();
@@ -110,7 +125,11 @@ async fn list_objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Re
         objects.extend(page.iter().map(|item| {
             let written = item.written.and_then(|written| written.certain_ms()).or(first_date);
             let age_ms = now.zip(written).map(|(now, written)| now.saturating_sub(written));
-            AgedObject { revision: item.meta.modify_revision, bytes: item.meta.size, age_ms }
+            AgedObject {
+                rank: eviction_rank(&bucket, item.meta.modify_revision),
+                bytes: item.meta.size,
+                age_ms,
+            }
         }));
     }
     Ok(objects)
@@ -128,7 +147,7 @@ mod tests {
     fn what_is_too_old_and_then_the_oldest_go() {
         let objects: Vec<AgedObject> = (0..10)
             .rev()
-            .map(|number| AgedObject { revision: number, bytes: 100, age_ms: Some((10 - number) * 60_000) })
+            .map(|number| AgedObject { rank: number, bytes: 100, age_ms: Some((10 - number) * 60_000) })
             .collect();
         let loss_with = |rules| {
             let loss = loss(objects.clone(), &BucketRules::default(), &rules);
@@ -146,8 +165,7 @@ mod tests {
     #[test]
     fn an_object_of_uncertain_age_may_go_when_objects_are_kept_for_a_shorter_time() {
         let objects = [None, Some(60_000), Some(0), None];
-        let objects =
-            (0..).zip(objects).map(|(revision, age_ms)| AgedObject { revision, bytes: 100, age_ms });
+        let objects = (0..).zip(objects).map(|(rank, age_ms)| AgedObject { rank, bytes: 100, age_ms });
         let objects: Vec<AgedObject> = objects.collect();
 
         for (old_s, new_s, lost, uncertain) in
@@ -161,6 +179,21 @@ mod tests {
         let small = rules(30, 200, WhenFull::DeleteOldest);
         let small_loss = loss(objects, &BucketRules::default(), &small);
         assert_eq!((small_loss.objects, small_loss.uncertain), (3, 1), "the first goes for the size anyway");
+    }
+
+    #[test]
+    fn objects_that_eviction_has_skipped_go_last_but_expire_first() {
+        let bucket = v1::Bucket { evicted_through: 5, ..v1::Bucket::default() };
+        let object = |(revision, bytes, age_ms)| AgedObject {
+            rank: eviction_rank(&bucket, revision),
+            bytes,
+            age_ms: Some(age_ms),
+        };
+        let objects = [(1, 10, 90_000), (6, 100, 2_000), (7, 100, 1_000)].map(object).to_vec();
+        let lost_bytes = |rules| loss(objects.clone(), &BucketRules::default(), &rules).bytes;
+
+        assert_eq!(lost_bytes(rules(0, 200, WhenFull::DeleteOldest)), 100);
+        assert_eq!(lost_bytes(rules(60, 200, WhenFull::DeleteOldest)), 10);
     }
 
     #[test]

@@ -78,3 +78,7 @@ pub const BACKUP_FINDINGS: u32 = 10;
 pub const LOGOUTS: u32 = 12;
 /// A move to another bucket notes its target in the trash entry, which has a third format.
 pub const MOVE_TARGETS: u32 = 12;
+
+/// The state records how far each bucket's rules have deleted. Only with that mark does eviction skip the files
+/// within a camera's share.
+pub const EVICTION_MARKS: u32 = 13;

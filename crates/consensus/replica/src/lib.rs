@@ -45,7 +45,7 @@ pub use value::{Condition, INLINE_VALUE_MAX_BYTES, Value};
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.
 /// Nodes that announce no level have level 0.
-pub const LEVEL: u32 = 12;
+pub const LEVEL: u32 = 13;
 
 /// The lowest feature level at which this version serves. A log may begin below it, and is replayed by the rules
 /// of its levels; a leader then raises the level before anything else.

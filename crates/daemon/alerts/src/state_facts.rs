@@ -48,7 +48,7 @@ pub struct StoredBucket {
     /// How many values the bucket's rules have deleted so far.
     pub deleted_values: u64,
     pub oldest_revision: Index,
-    /// The expiry time at which the oldest value was written.
+    /// The expiry time at which the oldest value was written, not counting those that eviction has skipped.
     pub oldest_at: i64,
 }
 
@@ -98,7 +98,9 @@ impl StateFacts {
             }
             let Some(keep_s) = bucket.rules.keep_s else { continue };
             let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
-            if let Some(first) = state::age_entries(state, &bucket.name, after, 1)?.first() {
+            if let Some(first) =
+                state::age_entries(state, &bucket.name, after.max(bucket.evicted_through), 1)?.first()
+            {
                 state_facts.buckets.push(StoredBucket {
                     name: bucket.name,
                     keep_s,

@@ -6,7 +6,7 @@
 
 use node::{clock::now, engine::requests::fate_unknown};
 use replica::{
-    Operation,
+    Operation, WallTime,
     state::{
         self, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera, CameraChange,
     },
@@ -14,7 +14,7 @@ use replica::{
 
 use crate::{
     error::{Error, Result, has_changed},
-    gallery::{FolderSummary, WrongClock, summary, wrong_clock},
+    gallery::{FolderSummary, WrongClock, oldest_write, summary, wrong_clock},
     handle::Handle,
     principal::Access,
     view::View,
@@ -54,6 +54,8 @@ pub struct CameraStatus {
     /// False if the camera's access key no longer exists.
     pub has_key: bool,
     pub summary: FolderSummary,
+    /// When its oldest picture or video was stored.
+    pub oldest_write: Option<WallTime>,
     /// The time without pictures after which the camera counts as silent; `None` if it is not watched.
     pub silence_limit_s: Option<u64>,
     pub wrong_clock: Option<WrongClock>,
@@ -183,7 +185,8 @@ impl View<'_> {
 
             let silence_limit_s = if has_key { rules::silence_limit_s(watch.limit_s) } else { None };
             let wrong_clock = wrong_clock(self, &camera.folder())?;
-            Ok(CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock })
+            let oldest_write = oldest_write(self, camera.folder().as_bytes())?;
+            Ok(CameraStatus { camera, has_key, summary, oldest_write, silence_limit_s, wrong_clock })
         };
 
         self.readable_cameras()?.into_iter().map(status).collect()

@@ -91,9 +91,12 @@ impl NewFile {
             return Ok(false);
         }
 
-        let Some(oldest) = state::age_entries(view.state, &bucket.name, 0, 1)?.into_iter().next() else {
-            return Ok(false);
-        };
+        // Files before the mark were skipped for their camera's share. They are evicted only if no others are left.
+        let mut first_files = state::age_entries(view.state, &bucket.name, bucket.evicted_through, 1)?;
+        if first_files.is_empty() {
+            first_files = state::age_entries(view.state, &bucket.name, 0, 1)?;
+        }
+        let Some(oldest) = first_files.first() else { return Ok(false) };
         let Some(oldest) = state::head(view.state, &oldest.key)?.and_then(|head| head.metadata) else {
             return Ok(false);
         };

@@ -53,8 +53,8 @@ pub struct FaultSpan {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Source {
     Camera(&'static str),
-    /// A picture that was stored before the cameras were switched on.
-    OldPicture,
+    /// A picture that was stored in a camera's folder before the cameras were switched on.
+    OldPicture(&'static str),
     /// A camera's clip, which arrives slowly.
     Video,
     Album,

@@ -41,8 +41,8 @@ impl User<'_> {
         let round: u64 = CAMERAS.iter().map(|camera| camera.picture_bytes).sum();
         for camera in (0..bytes / round).flat_map(|_| CAMERAS) {
             let folder = format!("cams/{}", camera.protocol);
-            let is_stored =
-                (0..FAILURES_MAX).any(|_| self.put(Source::OldPicture, &folder, camera.picture_bytes));
+            let is_stored = (0..FAILURES_MAX)
+                .any(|_| self.put(Source::OldPicture(camera.protocol), &folder, camera.picture_bytes));
             assert!(is_stored, "a new cluster refuses: {:?}", self.recorder.history().uploads.last());
         }
     }

@@ -70,6 +70,7 @@ impl objects_server::Objects for Service {
             rules: Some(*rules),
             usage: (*rules != v1::BucketRules::default()).then_some(objects.usage),
             trash_s: objects.trash_s.get(name).copied().unwrap_or(0),
+            evicted_through: 0,
         };
         let buckets = objects.buckets.iter().map(bucket).collect();
 

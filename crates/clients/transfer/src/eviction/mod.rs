@@ -18,7 +18,7 @@ pub use plan::DatedFile;
 use plan::SpaceLimit;
 use victims::VictimPicker;
 
-use crate::bucket_rules::{buckets, deletes_oldest};
+use crate::bucket_rules::{buckets, deletes_oldest, eviction_rank};
 use client::{Client, Error, Item, WallTime};
 
 /// The `time_ms` of a file that always counts as new. It is never skipped, and never evicted for an old one.
@@ -59,11 +59,12 @@ impl<'a> EvictingBuckets<'a> {
         Ok(EvictingBuckets { client, buckets })
     }
 
-    /// Updates the usage of the known buckets.
+    /// Updates the usage and the eviction marks of the known buckets.
     pub async fn refresh(&mut self) -> Result<(), Error> {
         for current in self.client.list_buckets().await? {
             if let Some(known) = self.buckets.iter_mut().find(|known| known.name == current.name) {
                 known.usage = current.usage;
+                known.evicted_through = current.evicted_through;
             }
         }
         Ok(())
@@ -169,12 +170,12 @@ impl<'a> EvictingBuckets<'a> {
         time_of: impl Fn(&Item, Option<WallTime>) -> u64,
     ) -> Result<VictimPicker, Error> {
         let mut victims = VictimPicker::new(evicted_bytes);
-        let mut list = async |prefix: &[u8]| {
+        let mut list = async |bucket: &Bucket, prefix: &[u8]| {
             let mut listing = self.client.list(prefix, b"", None);
             while let Some(page) = listing.next_page().await? {
                 for item in &page {
                     let file = DatedFile { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
-                    victims.add(item.meta.modify_revision, file);
+                    victims.add(eviction_rank(bucket, item.meta.modify_revision), file);
                 }
             }
             Ok::<_, Error>(())
@@ -183,11 +184,11 @@ impl<'a> EvictingBuckets<'a> {
         let mut is_partial = false;
         for bucket in buckets {
             let prefix = format!("{}/", bucket.name).into_bytes();
-            match list(&prefix).await {
+            match list(bucket, &prefix).await {
                 Err(error) if error.reason == Reason::Permission => {
                     is_partial = true;
                     if own_prefix.starts_with(&prefix) {
-                        list(own_prefix).await?;
+                        list(bucket, own_prefix).await?;
                     }
                 }
                 result => result?,

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BinaryHeap};
 
 use super::DatedFile;
 
-/// Collects the files with the lowest revisions that together free `wanted_bytes`.
+/// Collects the files with the lowest ranks (`eviction_rank`) that together free `wanted_bytes`.
 pub struct VictimPicker {
     wanted_bytes: u64,
     /// The victims so far. The one that would be deleted last is on top.
@@ -16,8 +16,8 @@ pub struct VictimPicker {
 /// A stored file. The derived order is the order of deletion.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Victim {
-    revision: u64,
-    /// Breaks ties between the files of a transaction, which share their revision. To be safe, the newest
+    rank: u64,
+    /// Breaks ties between the files of a transaction, which share their rank. To be safe, the newest
     /// counts as the first to be deleted.
     time_ms: Reverse<u64>,
     bytes: u64,
@@ -30,10 +30,10 @@ impl VictimPicker {
     }
 
     /// Adds a listed file, and drops the victims that are no longer needed to free `wanted_bytes`.
-    pub fn add(&mut self, revision: u64, file: DatedFile) {
+    pub fn add(&mut self, rank: u64, file: DatedFile) {
         self.listed_bytes = self.listed_bytes.saturating_add(file.bytes);
         self.kept_bytes += u128::from(file.bytes);
-        self.kept.push(Victim { revision, time_ms: Reverse(file.time_ms), bytes: file.bytes });
+        self.kept.push(Victim { rank, time_ms: Reverse(file.time_ms), bytes: file.bytes });
 
         while let Some(last) = self.kept.peek()
             && self.kept_bytes - u128::from(last.bytes) >= u128::from(self.wanted_bytes)
@@ -62,7 +62,7 @@ mod tests {
     fn keeps_exactly_the_first_files_that_free_enough() {
         for seed in 0..2_000_u64 {
             let random = *blake3::hash(&seed.to_le_bytes()).as_bytes();
-            // The time of each file is also its revision.
+            // The time of each file is also its rank.
             let files: Vec<DatedFile> = (0..)
                 .zip(random)
                 .map(|(time_ms, byte)| DatedFile { bytes: u64::from(byte % 8), time_ms })

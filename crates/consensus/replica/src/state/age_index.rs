@@ -21,10 +21,10 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, BucketRules, DeleteReason, Head, KEYS, Meta, ObjectOutcome, RecordHeader,
+    ApplyBatch, BucketRules, DeleteReason, Head, KEYS, Meta, ObjectOutcome, RecordHeader, Table,
     bucket_record::{self, StoredRules},
     decode, encode, end_of_prefix, features,
-    layout::AGES,
+    layout::{self, AGES},
     moves::InheritedAge,
     record::record_key,
 };
@@ -35,6 +35,9 @@ const STEP_ITEMS: usize = 1_000;
 const STEP_BYTES: usize = 16 << 20;
 /// A log entry stops deleting old values once it has this many writes. A value of many parts takes thousands.
 pub(super) const RETIRE_WRITES_MAX: usize = 50_000;
+
+/// Each bucket's [`Bucket::evicted_through`](super::Bucket::evicted_through), unless that is 0.
+pub(super) const EVICTION_MARKS: Table<str, Index> = Table::new(layout::EVICTION_MARKS, "eviction mark");
 
 /// A value that is in the index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -264,6 +267,7 @@ impl ApplyBatch<'_> {
     ) -> Result<ObjectOutcome, Error> {
         let mut last = 0;
         let mut retired = Vec::new();
+        let mut retired_through = 0;
         for revision in revisions.iter().copied() {
             if self.writes.len() >= RETIRE_WRITES_MAX {
                 break;
@@ -286,9 +290,15 @@ impl ApplyBatch<'_> {
                 }
                 self.remove(index, &entry.key, header, DeleteReason::Rule)?;
                 retired.push((entry.key, header.meta.modified));
+                retired_through = revision;
             }
         }
 
+        if self.level()? >= levels::EVICTION_MARKS
+            && retired_through > EVICTION_MARKS.get(self.store, name)?.unwrap_or(0)
+        {
+            self.writes.push(EVICTION_MARKS.put(name, &retired_through));
+        }
         self.count_missed(&retired)?;
         Ok(if retired.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed })
     }

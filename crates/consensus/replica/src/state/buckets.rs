@@ -78,6 +78,9 @@ pub struct Bucket {
     pub usage: Option<BucketUsage>,
     /// Values from before the rules are still missing in `usage`, and in the age index.
     pub is_being_indexed: bool,
+    /// How far eviction has come: the latest arrival, as a revision, among the values that the rules have deleted.
+    /// Earlier values that are left were skipped, so the first value after this mark counts as the bucket's oldest.
+    pub evicted_through: Index,
     pub trash: Option<Trash>,
 }
 
@@ -161,6 +164,9 @@ impl ApplyBatch<'_> {
         self.change_trash(name, |trash| trash.record_bucket_deletion(bucket.rules))?;
         if bucket.usage.is_some() {
             self.writes.push(Write::Delete(age_index::usage_key(name.as_bytes())));
+        }
+        if bucket.evicted_through > 0 {
+            self.writes.push(age_index::EVICTION_MARKS.delete(name));
         }
         Ok(ObjectOutcome::Changed)
     }
@@ -299,6 +305,7 @@ fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Buc
 
     Ok(match decode(record)? {
         Ok(stored_rules) => Bucket {
+            evicted_through: age_index::EVICTION_MARKS.get(store, &text)?.unwrap_or(0),
             name: text,
             made: stored_rules.made,
             rules: stored_rules.rules,
@@ -308,7 +315,15 @@ fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Buc
         },
         Err(made) => {
             let rules = BucketRules::default();
-            Bucket { name: text, made, rules, usage: None, is_being_indexed: false, trash }
+            Bucket {
+                name: text,
+                made,
+                rules,
+                usage: None,
+                is_being_indexed: false,
+                evicted_through: 0,
+                trash,
+            }
         }
     })
 }

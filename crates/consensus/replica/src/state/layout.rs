@@ -60,6 +60,8 @@ prefixes! { NAMES: &[u8];
     ACTIVE_LEVEL = b"mlevel";
     /// The expiry clock, by which values and uploads expire (1).
     CLOCK = b"mclock";
+    /// bucket -> the latest arrival among the values that its rules have deleted (13).
+    EVICTION_MARKS = b"mevicted";
     /// The last complete backup (3).
     BACKUP = b"mbackup";
     /// The backups that are protected because of a large loss (9).

@@ -122,11 +122,13 @@ pub use mirrors::{
     MIRRORS_MAX, Mirror, MirrorChange, MirrorPosition, MirrorProof, MirrorSettings, MirrorStatus, Revisions,
     WrittenFiles, mirror_lock, mirrors, written_files,
 };
+pub use moves::earliest_moved_arrival;
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{
     AlbumStep, CameraTotals, CaptureTime, EXIF_TIME, FileTime, IndexEntry, Media, Picture, PictureList,
     SortKey, TimelineItem, album_build, album_size, albums, camera_of, camera_totals, has_albums,
-    has_picture_index, is_indexed, media, pictures, pictures_in_last_day, pictures_per_hour, timeline,
+    has_picture_index, indexed_bytes, is_indexed, media, pictures, pictures_in_last_day, pictures_per_hour,
+    timeline,
 };
 pub use receivers::{
     DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES, RECEIVERS_MAX, Receiver,
@@ -149,8 +151,8 @@ pub use transactions::{
 pub use trash::{
     Departure, PurgeCause, PurgedFiles, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition,
     Whereabouts, is_short_lived, live_copy, moved_copy, newest_entry_with_blob, newest_trash_ids,
-    next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry, trashed_record, trashes,
-    whereabouts,
+    next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry, trash_ids_after, trashed_record,
+    trashes, whereabouts,
 };
 use trust::TrustRecords;
 pub use trust::{

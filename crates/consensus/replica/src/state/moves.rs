@@ -10,13 +10,16 @@
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
-use storage::Write;
+use storage::{Scan, StateStore, Write};
 
 use super::{
     ApplyBatch, Meta, RecordHeader, bucket_record, decode,
     layout::{MOVED_ORDINAL, MOVES},
 };
 use crate::{Error, Malformed, WallTime};
+
+/// How many moves are read at a time.
+const PAGE_ITEMS: usize = 1_000;
 
 /// The revision and the ordinal of the write with which a value arrived in its bucket.
 pub(super) type Arrival = (Index, u16);
@@ -39,6 +42,32 @@ pub(super) enum MoveTarget<'a> {
     InBucket(&'a [u8]),
     /// An earlier log entry has copied the value to the key, which is usually in another bucket.
     Copied(&'a [u8]),
+}
+
+/// Returns the earliest arrival among the values of `bucket` that got their keys by a move after the revision `after`.
+pub fn earliest_moved_arrival(
+    store: &dyn StateStore,
+    bucket: &str,
+    after: Index,
+) -> Result<Option<Index>, Error> {
+    let folder = [bucket.as_bytes(), b"/"].concat();
+    let end = Some(move_key(&folder, Index::MAX)?);
+    let mut last_key = move_key(&folder, after)?;
+    let mut earliest = None;
+    loop {
+        let start = [&last_key[..], &[0]].concat();
+        let page =
+            store.scan(&Scan { start, end: end.clone(), max_items: PAGE_ITEMS, max_bytes: usize::MAX })?;
+        let is_last = page.len() < PAGE_ITEMS;
+        for (key, record) in page {
+            let (revision, _): Arrival = decode(&record, "move")?;
+            earliest = Some(revision.min(earliest.unwrap_or(Index::MAX)));
+            last_key = key;
+        }
+        if is_last {
+            return Ok(earliest);
+        }
+    }
 }
 
 impl ApplyBatch<'_> {

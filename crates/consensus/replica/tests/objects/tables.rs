@@ -50,6 +50,7 @@ fn plain_bucket(name: &str, made: WallTime) -> Bucket {
         rules: BucketRules::default(),
         usage: None,
         is_being_indexed: false,
+        evicted_through: 0,
         trash: None,
     }
 }

@@ -111,13 +111,14 @@ fn nonzero(number: u64) -> Option<u64> {
 }
 
 fn status_to_wire(
-    CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock }: CameraStatus,
+    CameraStatus { camera, has_key, summary, oldest_write, silence_limit_s, wrong_clock }: CameraStatus,
 ) -> wire::CameraStatus {
     wire::CameraStatus {
         camera: Some(camera_to_wire(camera)),
         has_key,
         last_picture: summary.newest.map(|file| file.key).unwrap_or_default(),
         last_write: summary.last_write.map(time_to_wire),
+        oldest_write: oldest_write.map(time_to_wire),
         files: summary.files,
         bytes: summary.bytes,
         pictures_per_day: summary.pictures_per_day,

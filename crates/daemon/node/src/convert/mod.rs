@@ -427,6 +427,7 @@ pub fn bucket_to_wire(bucket: Bucket) -> wire::Bucket {
         rules: Some(rules),
         usage,
         trash_s,
+        evicted_through: bucket.evicted_through,
     }
 }
 

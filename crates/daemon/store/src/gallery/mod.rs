@@ -32,7 +32,7 @@ pub use datetime::DisplayTime;
 pub use file::{FileType, GalleryFile};
 pub use listing::{ListingEntry, ListingPage, backwards, forwards, whole};
 pub use newest::newest;
-pub use summary::{FolderSummary, summary};
+pub use summary::{FolderSummary, oldest_write, summary};
 pub use timeline::{DaySummary, Timeline};
 pub use zone::{Zone, ZonedTime};
 

@@ -10,6 +10,8 @@ use crate::{error::Result, keys::successor, view::View};
 const KEYS_MAX: usize = 5_000;
 const SCAN_ITEMS: usize = 250;
 const SCAN_BYTES: usize = 256 << 10;
+/// How many albums of a folder are searched for its oldest file, in the order of their names.
+const ALBUMS_MAX: usize = 256;
 const DAY_MS: u64 = 86_400_000;
 
 /// The totals of the pictures and videos in a folder and in all folders below it.
@@ -42,6 +44,22 @@ pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSum
         }
     }
     Ok(FolderSummary { is_complete, ..summary })
+}
+
+/// Returns when the oldest picture or video below `folder` was stored. Only the first file of each album's timelines
+/// is considered. The principal must be allowed to read the whole folder.
+pub fn oldest_write(view: View<'_>, folder: &[u8]) -> Result<Option<WallTime>> {
+    let all_times = [&(i64::MIN, Vec::new()), &(i64::MAX, Vec::new())];
+    let mut writes = Vec::new();
+    for album in state::albums(view.state, folder, b"", ALBUMS_MAX)? {
+        for is_utc in [false, true] {
+            for first in state::timeline(view.state, (&album, is_utc), all_times, false, 1)? {
+                let head = state::head(view.state, &[&album[..], &first.sort_key.1].concat())?;
+                writes.extend(head.and_then(|head| head.metadata).map(|metadata| metadata.written));
+            }
+        }
+    }
+    Ok(writes.into_iter().filter(|written| written.ms > 0).min())
 }
 
 /// Fills in the totals of `summary` without the index, by reading the folder's first keys.

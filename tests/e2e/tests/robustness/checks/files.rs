@@ -1,10 +1,10 @@
 //! Check 1: every acknowledged file reads back intact, unless a user or a rule deleted it. Rules delete the
-//! oldest first. The web page lists each file once.
+//! oldest first, but may skip the pictures of another camera for its share. The web page lists each file once.
 //!
 //! A listing is not atomic, and a move may be under way. So a file is gone only if two listings in a row lack
 //! it, and an older file has outlived it only if the second listing has that older file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::robustness::history::{History, Listing, ReadResult, Source, Span, Upload};
 
@@ -26,13 +26,19 @@ pub fn check(history: &History) -> Vec<String> {
         previous = first.span;
 
         let is_left = |upload: &&Upload| is_evictable(upload) && is_listed(second, upload);
-        let oldest = stored.iter().copied().filter(is_left).min_by_key(|upload| upload.span.to);
+        let oldest_of = |camera| {
+            let left = stored.iter().copied().filter(is_left).filter(|upload| camera_of(upload) == camera);
+            left.min_by_key(|upload| upload.span.to)
+        };
+        let mut oldest_by_camera = BTreeMap::new();
         let is_emptied = !history.uploads.iter().any(|upload| is_left(&upload));
         // A rule may delete a file just after a move has copied it. The copy is then the next to be deleted.
         let is_moving = history.moves.iter().any(|moved| moved.overlap(when).is_some());
 
         for upload in gone {
-            let why = match oldest {
+            let rivals = [None, camera_of(upload)]
+                .map(|camera| *oldest_by_camera.entry(camera).or_insert_with(|| oldest_of(camera)));
+            let why = match rivals.into_iter().flatten().min_by_key(|upload| upload.span.to) {
                 _ if !is_evictable(upload) => "no rule applies to it".into(),
                 _ if is_emptied => "no picture is left".into(),
                 Some(oldest) if oldest.span.to < upload.span.from && !is_moving => {
@@ -73,7 +79,12 @@ fn unreadable(history: &History) -> Vec<String> {
 }
 
 fn is_evictable(upload: &Upload) -> bool {
-    matches!(upload.source, Source::Camera(_) | Source::OldPicture | Source::Video)
+    matches!(upload.source, Source::Camera(_) | Source::OldPicture(_) | Source::Video)
+}
+
+/// Returns the camera whose share the file is part of, if any.
+fn camera_of(upload: &Upload) -> Option<&'static str> {
+    if let Source::Camera(camera) | Source::OldPicture(camera) = upload.source { Some(camera) } else { None }
 }
 
 fn describe(upload: &Upload) -> String {
@@ -111,6 +122,15 @@ mod tests {
         assert_violation(&listed(&[&[4], &[4]]), "no picture is left");
         assert_violation(&listed(&[&[3], &[3]]), "no rule applies");
         assert_violation(&listed(&[&[3, 4]]), "no files can be listed");
+    }
+
+    #[test]
+    fn only_the_pictures_of_another_camera_may_be_skipped() {
+        let mut history = listed(&[&[1, 3, 4], &[1, 3, 4], &[1, 3, 4]]);
+        history.uploads[0].source = Source::OldPicture("http");
+        assert!(check(&history).is_empty());
+        history.uploads[0].source = Source::Video;
+        assert_violation(&history, "the older file 1");
     }
 
     #[test]

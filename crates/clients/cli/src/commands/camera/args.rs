@@ -16,7 +16,7 @@ pub enum Camera {
     List,
     /// Change when a camera counts as silent; its password stays
     Set(SetCamera),
-    /// Remove a camera and revoke its access key; its pictures stay
+    /// Remove a camera and revoke its access key; its pictures stay, but lose their share
     Remove(RemoveCamera),
 }
 

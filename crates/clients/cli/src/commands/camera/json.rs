@@ -67,6 +67,12 @@ pub struct Camera {
     /// How long ago that was by the boards' clocks, synchronized or not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_write_age_ms: Option<u64>,
+    /// When its oldest picture or video was stored; absent if the clock was not synchronized then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_write: Option<String>,
+    /// How long ago that was by the boards' clocks, synchronized or not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_write_age_ms: Option<u64>,
     /// The number of pictures in the last 24 hours.
     pub pictures_per_day: u64,
     /// The number of pictures and videos.
@@ -97,6 +103,8 @@ impl Camera {
             last_picture: Some(status.last_picture).filter(|key| !key.is_empty()),
             last_write: date(status.last_write.as_ref()),
             last_write_age_ms: status.last_write.map(|time| now_ms.saturating_sub(time.ms)),
+            oldest_write: date(status.oldest_write.as_ref()),
+            oldest_write_age_ms: status.oldest_write.map(|time| now_ms.saturating_sub(time.ms)),
             pictures_per_day: status.pictures_per_day,
             files: status.files,
             bytes: status.bytes,

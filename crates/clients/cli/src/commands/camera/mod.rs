@@ -104,7 +104,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         return Ok(Exit::Done);
     }
 
-    let head = ["NAME", "LAST PICTURE", "PER DAY", "FILES", "SIZE", "SILENT AFTER"];
+    let head = ["NAME", "LAST PICTURE", "PER DAY", "FILES", "SIZE", "SILENT AFTER", "OLDEST"];
     console.data(table(head, cameras.iter().map(row).collect()).as_bytes())?;
 
     for name in cameras.iter().filter(|camera| !camera.has_key).map(|camera| clean(&camera.name)) {
@@ -121,13 +121,14 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
-fn row(camera: &json::Camera) -> [String; 6] {
-    let last = match camera.last_write_age_ms {
+fn row(camera: &json::Camera) -> [String; 7] {
+    let ago = |age_ms: Option<u64>| match age_ms {
         Some(ms) if ms >= 2 * DAY_MS => format!("{} days ago", ms / DAY_MS),
         Some(ms) => format!("{} ago", age(ms)),
         None if camera.files > 0 => "unknown".into(),
         None => "none".into(),
     };
+    let last = ago(camera.last_write_age_ms);
     let last = if camera.silent == Some(true) { format!("{last} (silent)") } else { last };
     let last = if camera.wrong_clock_time.is_some() { format!("{last} (wrong clock)") } else { last };
 
@@ -143,6 +144,7 @@ fn row(camera: &json::Camera) -> [String; 6] {
             (_, Some(set_s)) => span(set_s),
             (Some(chosen_s), None) => format!("{} (auto)", span(chosen_s)),
         },
+        ago(camera.oldest_write_age_ms),
     ]
 }
 
@@ -183,7 +185,8 @@ async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> R
     let name = clean(&args.name);
     let folder = format!("{BUCKET}/{name}/");
     console.message(&format!(
-        "removed the camera {name} and revoked its access key; its pictures stay in {folder}"
+        "removed the camera {name} and revoked its access key; its pictures stay in {folder}, but lose their \
+         share: a full bucket now deletes them by age alone"
     ));
 
     // A camera whose folder was adopted may still use its earlier access key. This is only a hint.

@@ -38,6 +38,8 @@ use crate::{Error, Malformed, Metadata, Value, WallTime, levels};
 const HOUR_MS: u64 = 3_600_000;
 /// How many bytes of records one step of the backfill reads.
 const STEP_BYTES: usize = 4 << 20;
+/// How many cameras' totals are read at a time.
+const TOTALS_PAGE_ITEMS: usize = 1_000;
 
 /// The records of the index that a batch has written or deleted since its last commit.
 pub(super) type PendingIndexWrites = HashMap<Vec<u8>, Option<Vec<u8>>>;
@@ -155,6 +157,22 @@ pub fn camera_totals(
         Ok((key[INDEX_CAMERAS.len()..].to_vec(), decode(&record, "totals of a camera")?))
     };
     page.into_iter().map(totals).collect()
+}
+
+/// Returns the total size of the pictures and videos whose cameras' folders begin with `prefix`.
+pub fn indexed_bytes(store: &dyn StateStore, prefix: &[u8]) -> Result<u64, Error> {
+    let mut start = [INDEX_CAMERAS, prefix].concat();
+    let end = end_of_prefix(&start);
+    let mut bytes = 0_u64;
+    loop {
+        let scan = Scan { start, end: end.clone(), max_items: TOTALS_PAGE_ITEMS, max_bytes: usize::MAX };
+        let page = store.scan(&scan)?;
+        for (_, record) in &page {
+            bytes = bytes.saturating_add(decode::<CameraTotals>(record, "totals of a camera")?.bytes);
+        }
+        let Some((last, _)) = page.get(TOTALS_PAGE_ITEMS - 1) else { return Ok(bytes) };
+        start = [&last[..], &[0]].concat();
+    }
 }
 
 /// Estimates how many of a camera's pictures were taken in the 24 hours before `now_ms`. Counts are kept per

@@ -106,9 +106,21 @@ pub fn oldest_trash_ids(
     list: TrashList,
     max_items: usize,
 ) -> Result<Vec<u64>, Error> {
-    let start = list_key(name.as_bytes(), list, &[]);
-    let scan = Scan { end: end_of_prefix(&start), start, max_items, max_bytes: usize::MAX };
-    store.scan(&scan)?.iter().map(|(key, _)| Ok(id_of(key)?)).collect()
+    trash_ids_after(store, name, list, TrashPosition::default(), max_items)
+}
+
+/// The first ids after this place on a list.
+pub fn trash_ids_after(
+    store: &dyn StateStore,
+    name: &str,
+    list: TrashList,
+    after: TrashPosition,
+    max_items: usize,
+) -> Result<Vec<u64>, Error> {
+    let start = [&position_key(name.as_bytes(), list, after)[..], &[0]].concat();
+    let end = end_of_prefix(&list_key(name.as_bytes(), list, &[]));
+    let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    page.iter().map(|(key, _)| Ok(id_of(key)?)).collect()
 }
 
 /// The first entry after this place on a list.
@@ -118,10 +130,8 @@ pub fn next_trash_entry(
     list: TrashList,
     after: TrashPosition,
 ) -> Result<Option<TrashEntry>, Error> {
-    let start = [&position_key(name.as_bytes(), list, after)[..], &[0]].concat();
-    let end = end_of_prefix(&list_key(name.as_bytes(), list, &[]));
-    let next = store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?.pop();
-    next.map_or(Ok(None), |(key, _)| trash_entry(store, name, id_of(&key)?))
+    let next = trash_ids_after(store, name, list, after, 1)?.pop();
+    next.map_or(Ok(None), |id| trash_entry(store, name, id))
 }
 
 /// The last ids below `before`, in descending order.

@@ -64,6 +64,12 @@ pub enum Bug {
     RefusedBlobsUncounted,
     /// Other buckets may take the space of a released reserve.
     ReleasedReserveIsFree,
+    /// All cameras share one order of age.
+    NoShares,
+    /// A camera that holds its share at the start of a deletion may lose all of that deletion's files.
+    ShareJudgedOnce,
+    /// A skipped file is not found again after it was moved to another folder.
+    MovesIgnored,
 }
 
 #[cfg(test)]

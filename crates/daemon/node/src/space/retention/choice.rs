@@ -2,8 +2,8 @@
 //! evicted because the disks are nearly full. `trash` and `order` say when the entries of trashes are
 //! deleted.
 //!
-//! The state keeps a *list* of each such bucket's values in write order (the age index), and deletion always
-//! starts at its head. Dates do not affect the order: a value with an earlier date than its predecessors was
+//! The state keeps a *list* of each such bucket's values in write order (the age index). Deletion for age starts at
+//! its head, and eviction at its first file that no share protects (`shares`). Dates do not affect the order: a value with an earlier date than its predecessors was
 //! still written after them.
 //!
 //! Invariants:
@@ -12,29 +12,27 @@
 //!   older;
 //! - only buckets whose rules allow it are evicted from for disk space;
 //! - the newest value of a bucket is deleted only for its age;
+//! - a file within its camera's share is evicted only if no other file can be;
 //! - a list is read only when something on it may be due for deletion.
 
 use std::collections::BTreeMap;
 
-use raft::Index;
 use replica::{
     Error,
-    state::{self, AgeEntry, Bucket, BucketChange, BucketRules, PurgeCause},
+    state::{AgeEntry, Bucket, BucketChange, BucketRules, PurgeCause},
 };
 use storage::StateStore;
 
 use super::{
     buckets::{evicts_oldest, holds_values},
     deletion::{Choice, DELETED_MAX, Deletion},
+    list_cursor::ListCursor,
     order::{EvictionOrder, OldestFiles},
     planner::Quota,
     trash::TrashExpiry,
     view::StateView,
 };
-use crate::{
-    data::expiry_clock::ExpiryClock,
-    space::disk::planted::{Bug, is_planted},
-};
+use crate::data::expiry_clock::ExpiryClock;
 
 /// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the
 /// pages are shorter.
@@ -44,20 +42,17 @@ const PAGES_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub struct Chooser {
     /// The position in each bucket's list, by the bucket's name.
-    cursors: BTreeMap<String, ListCursor>,
+    cursors: BTreeMap<String, BucketCursor>,
     trashes: TrashExpiry,
     order: EvictionOrder,
 }
 
-/// The chooser's position in one bucket's list.
+/// The chooser's position in one bucket's list, and when that has to be read again.
 #[derive(Debug)]
-struct ListCursor {
+struct BucketCursor {
+    list: ListCursor,
     /// The rules for which `next_due_at` was computed.
     rules: BucketRules,
-    /// The trash's count of restores when this cursor was created.
-    restores: u64,
-    /// No value up to this revision is on the list any more.
-    deleted_through: Index,
     /// The time on the expiry clock before which no value on the list is too old.
     next_due_at: i64,
 }
@@ -82,7 +77,11 @@ impl Chooser {
             return Ok(Some(choice));
         }
         for bucket in indexed_buckets() {
-            if let Some(choice) = self.next_due(state, view, bucket, clock)? {
+            let cursor = self.cursor(view, bucket);
+            if let Some(choice) = cursor.next_too_old(state, view, bucket, clock)? {
+                return Ok(Some(choice));
+            }
+            if let Some(choice) = cursor.next_excess(state, view, bucket)? {
                 return Ok(Some(choice));
             }
         }
@@ -91,8 +90,16 @@ impl Chooser {
         if quota.wanted_bytes > 0 {
             let evictable =
                 indexed_buckets().filter(|bucket| evicts_oldest(bucket) && quota.above_limit_bytes > 0);
-            let oldest = self.oldest_files(state, evictable.collect())?;
-            if let Some(choice) = self.order.next(state, view, oldest, quota)? {
+            let evictable = Vec::from_iter(evictable);
+            let mut oldest = self.oldest_files(state, view, &evictable, quota.peak_bytes)?;
+            if oldest.files.is_empty() && oldest.end.is_none() && !view.camera_folders.is_empty() {
+                oldest = self.oldest_files(state, view, &evictable, 0)?;
+            }
+
+            if oldest.is_paused() {
+                return Ok(Some(Choice::default()));
+            }
+            if let Some(choice) = self.order.next(state, view, clock, oldest, quota)? {
                 return Ok(Some(choice));
             }
         }
@@ -104,67 +111,22 @@ impl Chooser {
         Ok(Some(Choice { changes, ..Choice::default() }))
     }
 
-    /// Chooses the oldest values of `bucket` that are too old or exceed its maximum size. `None` if there are
-    /// none.
-    fn next_due(
-        &mut self,
-        state: &dyn StateStore,
-        view: &StateView,
-        bucket: &Bucket,
-        clock: &ExpiryClock,
-    ) -> Result<Option<Choice>, Error> {
-        let excess = excess_bytes(bucket);
-        let keep_s = bucket.rules.keep_s;
-        let cursor = self.cursor(bucket);
-        if excess == 0 && (keep_s.is_none() || clock.now() < cursor.next_due_at) {
-            return Ok(None);
-        }
-
-        let page = cursor.read_oldest(state, &bucket.name, DELETED_MAX)?;
-        let is_too_old = |value: &AgeEntry| {
-            let age_s = clock.now().saturating_sub(clock.written_by(value.at));
-            keep_s.is_some_and(|keep_s| u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s))
-        };
-        let newest = newest_revision(bucket, &page);
-
-        let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
-        let mut chosen_bytes = 0;
-        for value in &page {
-            let is_excess = chosen_bytes < excess && value.revision < newest;
-            if !is_excess && !is_too_old(value) {
-                break;
-            }
-            deletion.add_file(bucket, value)?;
-            chosen_bytes += value.size;
-        }
-
-        let choice = deletion.finish();
-        if choice.is_none() {
-            // Nothing changes before the clock advances.
-            let next = clock.now().saturating_add(1);
-            let due = page.first().map(|oldest| oldest.at.saturating_add_unsigned(keep_s.unwrap_or(0)));
-            cursor.next_due_at = due.map_or(next, |due| due.max(next));
-        }
-        Ok(choice)
-    }
-
-    /// Merges the first pages of these buckets' lists, without the newest value of each.
+    /// Merges the first evictable files of these buckets. The cameras' shares are parts of `space_bytes`.
     fn oldest_files<'a>(
         &mut self,
         state: &dyn StateStore,
-        buckets: Vec<&'a Bucket>,
+        view: &StateView,
+        buckets: &[&'a Bucket],
+        space_bytes: u64,
     ) -> Result<OldestFiles<'a>, Error> {
         let page_size = (PAGES_MAX * DELETED_MAX / buckets.len().max(1)).clamp(1, DELETED_MAX);
         let mut files = Vec::new();
         let mut page_ends = Vec::new();
-        for bucket in buckets {
-            let page = self.cursor(bucket).read_oldest(state, &bucket.name, page_size)?;
-            let newest = newest_revision(bucket, &page);
-            // Beyond a full page, its bucket may have values older than those of the others.
-            if page.len() >= page_size && newest == Index::MAX {
-                page_ends.extend(page.last().map(|last| last.revision));
-            }
-            files.extend(page.into_iter().filter(|file| file.revision < newest).map(|file| (bucket, file)));
+        for bucket in buckets.iter().copied() {
+            let page = self.cursor(view, bucket).list.read_evictable(state, space_bytes, page_size)?;
+            // Beyond the end of its page, a bucket may have values older than those of the others.
+            page_ends.extend(page.end);
+            files.extend(page.files.into_iter().map(|file| (bucket, file)));
         }
 
         files.sort_by_key(|(_, file)| file.revision);
@@ -172,17 +134,15 @@ impl Chooser {
     }
 
     /// Returns the cursor of `bucket`, after resetting any part of it that is out of date.
-    fn cursor(&mut self, bucket: &Bucket) -> &mut ListCursor {
-        let restores = bucket.trash.as_ref().map_or(0, |trash| trash.restores);
-        let new_cursor =
-            || ListCursor { rules: bucket.rules, restores, deleted_through: 0, next_due_at: i64::MIN };
+    fn cursor(&mut self, view: &StateView, bucket: &Bucket) -> &mut BucketCursor {
+        let new_cursor = || BucketCursor {
+            list: ListCursor::new(&bucket.name),
+            rules: bucket.rules,
+            next_due_at: i64::MIN,
+        };
         let cursor = self.cursors.entry(bucket.name.clone()).or_insert_with(new_cursor);
 
-        // A restored value returns to its old place on the list, which may be before the cursor.
-        if cursor.restores != restores {
-            *cursor = new_cursor();
-        }
-        if cursor.rules != bucket.rules {
+        if cursor.list.update(bucket, view.camera_folders_in(&bucket.name)) || cursor.rules != bucket.rules {
             cursor.rules = bucket.rules;
             cursor.next_due_at = i64::MIN;
         }
@@ -190,36 +150,71 @@ impl Chooser {
     }
 }
 
-impl ListCursor {
-    /// Reads the first page of the list. The scan starts after the values already deleted, because a database
-    /// is slow to skip many tombstones.
-    fn read_oldest(
+impl BucketCursor {
+    /// Chooses the oldest values of `bucket` that are too old. `None` if there are none.
+    fn next_too_old(
         &mut self,
         state: &dyn StateStore,
-        bucket: &str,
-        page_size: usize,
-    ) -> Result<Vec<AgeEntry>, Error> {
-        let page = state::age_entries(state, bucket, self.deleted_through, page_size)?;
-        if let Some(first) = page.first() {
-            self.deleted_through = first.revision - 1;
+        view: &StateView,
+        bucket: &Bucket,
+        clock: &ExpiryClock,
+    ) -> Result<Option<Choice>, Error> {
+        let Some(keep_s) = bucket.rules.keep_s.filter(|_| clock.now() >= self.next_due_at) else {
+            return Ok(None);
+        };
+        let is_too_old = |value: &&AgeEntry| {
+            let age_s = clock.now().saturating_sub(clock.written_by(value.at));
+            u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s)
+        };
+
+        let page = self.list.read_oldest(state, DELETED_MAX)?;
+        let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
+        for value in page.iter().take_while(is_too_old) {
+            deletion.add_file(bucket, value)?;
         }
-        Ok(page)
-    }
-}
 
-/// Returns the revision of the bucket's newest value if `page`, the first of its list, has that value.
-/// Otherwise returns `Index::MAX`.
-fn newest_revision(bucket: &Bucket, page: &[AgeEntry]) -> Index {
-    let is_whole_list = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
-    if !is_whole_list || is_planted(Bug::NewestEvicted) {
-        return Index::MAX;
+        let choice = deletion.finish();
+        if choice.is_none() {
+            // Nothing changes before the clock advances.
+            let next = clock.now().saturating_add(1);
+            let due = page.first().map(|oldest| oldest.at.saturating_add_unsigned(keep_s));
+            self.next_due_at = due.map_or(next, |due| due.max(next));
+        }
+        Ok(choice)
     }
-    page.last().map_or(Index::MAX, |last| last.revision)
-}
 
-/// Returns the bytes to delete from a bucket that exceeds its maximum size, including some slack. Returns 0
-/// if the bucket is within its size, or refuses new data instead.
-fn excess_bytes(bucket: &Bucket) -> u64 {
-    let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
-    if usage.bytes > max { usage.bytes - (max - rules::eviction_slack_bytes(max)) } else { 0 }
+    /// Chooses the files that take `bucket` back below its maximum size, with some slack. `None` if the bucket is
+    /// within its size, or refuses new data instead.
+    fn next_excess(
+        &mut self,
+        state: &dyn StateStore,
+        view: &StateView,
+        bucket: &Bucket,
+    ) -> Result<Option<Choice>, Error> {
+        let (Some(usage), Some(max_bytes)) = (bucket.usage, bucket.rules.deletes_above()) else {
+            return Ok(None);
+        };
+        if usage.bytes <= max_bytes {
+            return Ok(None);
+        }
+
+        let mut goal_bytes = max_bytes - rules::eviction_slack_bytes(max_bytes);
+        let mut page = self.list.read_evictable(state, max_bytes, DELETED_MAX)?;
+        if page.files.is_empty() && page.end.is_none() {
+            // Only protected files are left, and of those no more go than necessary.
+            goal_bytes = max_bytes;
+            page = self.list.read_evictable(state, 0, DELETED_MAX)?;
+        }
+
+        let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
+        let mut left_bytes = usage.bytes;
+        for file in &page.files {
+            if left_bytes <= goal_bytes {
+                break;
+            }
+            deletion.add_file(bucket, file)?;
+            left_bytes = left_bytes.saturating_sub(file.size);
+        }
+        Ok(deletion.finish().or(page.end.map(|_| Choice::default())))
+    }
 }

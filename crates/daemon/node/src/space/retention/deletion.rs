@@ -110,6 +110,10 @@ impl<'a> Deletion<'a> {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     pub fn is_full(&self) -> bool {
         self.len() >= DELETED_MAX
     }

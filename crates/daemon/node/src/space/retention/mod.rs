@@ -22,6 +22,7 @@
 //!
 //! Which values to delete:
 //! - `choice` picks the next deletion, and `trash` finds the trash entries that are due;
+//! - `list_cursor` finds a bucket's oldest files, and `shares` those of them that a camera keeps;
 //! - `order` ranks files and trash entries when space is short;
 //! - `deletion` counts the bytes that one deletion frees, and `account` those that could be freed in all;
 //! - `view` reads the state for these modules, and `buckets` selects the evicting buckets.
@@ -51,6 +52,7 @@ mod host;
 #[cfg(test)]
 mod key_scenarios;
 mod leader_time;
+mod list_cursor;
 mod members;
 mod multiparts;
 mod node_host;
@@ -66,6 +68,7 @@ mod remedy;
 mod review;
 #[cfg(test)]
 mod scenarios;
+mod shares;
 mod task;
 mod trash;
 mod view;

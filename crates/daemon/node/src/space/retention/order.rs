@@ -7,7 +7,7 @@
 //! Invariants:
 //! - a step deletes nothing until those before it have nothing left;
 //! - files are evicted oldest first across all buckets that allow it, each one whole, while these are above
-//!   their limit;
+//!   their limit. Those within a camera's share are skipped;
 //! - an entry whose bytes are live frees only its records, and may become the only copy. So it stays until
 //!   its last live copy is evicted, unless it is short-lived or nothing else is left.
 
@@ -24,9 +24,13 @@ use super::{
     buckets::evicting_buckets,
     deletion::{Choice, Deletion},
     planner::Quota,
+    trash::is_spared,
     view::StateView,
 };
-use crate::space::disk::planted::{Bug, is_planted};
+use crate::{
+    data::expiry_clock::ExpiryClock,
+    space::disk::planted::{Bug, is_planted},
+};
 
 /// The most entries that a step skips in one choice. The next choice continues behind them.
 pub const SKIPPED_MAX: usize = 2_000;
@@ -64,6 +68,14 @@ pub struct OldestFiles<'a> {
     pub end: Option<Index>,
 }
 
+impl OldestFiles<'_> {
+    /// Returns whether the search of some list has paused before the first of `files`, so that the oldest file is not
+    /// known yet.
+    pub fn is_paused(&self) -> bool {
+        self.end.is_some_and(|end| self.files.front().is_none_or(|(_, file)| file.revision > end))
+    }
+}
+
 /// Chooses the deletions for disk space, and remembers how far each step has searched.
 #[derive(Debug, Default)]
 pub struct EvictionOrder(BTreeMap<Step, Cursor>);
@@ -92,6 +104,7 @@ impl EvictionOrder {
         &mut self,
         state: &dyn StateStore,
         view: &StateView,
+        clock: &ExpiryClock,
         mut oldest: OldestFiles<'_>,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
@@ -106,7 +119,7 @@ impl EvictionOrder {
 
             let files =
                 if step == Step::Oldest { std::mem::take(&mut oldest) } else { OldestFiles::default() };
-            let search = Search::begin(state, view, step, self.0.entry(step).or_default())?;
+            let search = Search::begin(state, view, clock, step, self.0.entry(step).or_default())?;
             if let Some(choice) = search.choose(files, quota)? {
                 return Ok(Some(Choice { is_short_lived: step == Step::ShortLived, ..choice }));
             }
@@ -145,6 +158,8 @@ impl Step {
 /// One step's search, which merges the lists of all trashes that the step covers.
 struct Search<'a> {
     state: &'a dyn StateStore,
+    view: &'a StateView,
+    clock: &'a ExpiryClock,
     step: Step,
     cursor: &'a mut Cursor,
     /// The next entry of each trash, with the trash's name.
@@ -157,13 +172,14 @@ impl<'a> Search<'a> {
     fn begin(
         state: &'a dyn StateStore,
         view: &'a StateView,
+        clock: &'a ExpiryClock,
         step: Step,
         cursor: &'a mut Cursor,
     ) -> Result<Search<'a>, Error> {
         let cause = if step == Step::ShortLived { PurgeCause::ShortLived } else { PurgeCause::Space };
         let deletion = Deletion::new(state, &view.buckets, cause);
 
-        let mut search = Search { state, step, cursor, heads: BTreeMap::new(), deletion };
+        let mut search = Search { state, view, clock, step, cursor, heads: BTreeMap::new(), deletion };
         for trash in view.filled_trashes().filter(|trash| step.covers(trash, view)) {
             search.read_next(&trash.name)?;
         }
@@ -211,6 +227,7 @@ impl<'a> Search<'a> {
         let (position, (name, entry)) = self.heads.pop_first().expect("the caller has seen it");
         let qualifies = match self.step {
             Step::ShortLived => state::is_short_lived(self.state, &entry)?,
+            Step::Oldest if is_spared(self.view, &entry, self.clock) => false,
             Step::Oldest | Step::LaterVersions | Step::Remaining => !self.deletion.is_live(&entry)?,
             Step::SecondCopies => is_second_copy(self.state, &entry)?,
             Step::Records => true,

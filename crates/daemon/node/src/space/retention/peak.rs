@@ -196,6 +196,7 @@ mod tests {
             rules: BucketRules { max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None },
             usage: Some(BucketUsage { bytes, retired_bytes, ..BucketUsage::default() }),
             is_being_indexed: false,
+            evicted_through: 0,
             trash: None,
         }];
         let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };

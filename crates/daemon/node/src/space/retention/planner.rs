@@ -166,6 +166,8 @@ pub struct Quota {
     pub urgent_bytes: u64,
     /// How far the evicting buckets are above their limit. No further file is evicted after this much.
     pub above_limit_bytes: u64,
+    /// The peak of the evicting buckets, of which the cameras have their shares.
+    pub peak_bytes: u64,
 }
 
 impl EvictionTarget {
@@ -173,7 +175,12 @@ impl EvictionTarget {
     pub fn quota(&self, file_bytes: u64, protected_bytes: u64) -> Quota {
         let limit_bytes = if is_planted(Bug::EvictsProtected) { 0 } else { protected_bytes };
         let above_limit_bytes = file_bytes.saturating_sub(limit_bytes);
-        Quota { wanted_bytes: self.bytes, urgent_bytes: self.urgent_bytes, above_limit_bytes }
+        Quota {
+            wanted_bytes: self.bytes,
+            urgent_bytes: self.urgent_bytes,
+            above_limit_bytes,
+            peak_bytes: 2 * protected_bytes,
+        }
     }
 
     /// Deducts the bytes that a deletion has freed from the target.

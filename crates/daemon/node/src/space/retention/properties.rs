@@ -4,16 +4,16 @@
 //! retention task (`cluster`).
 //!
 //! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
-//! count, `stalling` the cost of a voter that applies no entries, and `uploads` that of large uploads.
-//! `rare` has the histories that are too
-//! unlikely to arise at random.
+//! count, `stalling` the cost of a voter that applies no entries, and `uploads` that of large uploads. `shares`
+//! checks that no camera erases the history of another. `rare` has the histories that are too unlikely to arise at random.
 
 mod cluster;
 mod history;
 mod random;
 mod rare;
+mod shares;
 mod stalling;
-mod stores;
+pub mod stores;
 mod unequal;
 mod uploads;
 

@@ -16,6 +16,7 @@ use crate::{
     data::expiry_clock::{ClockInput, ExpiryClock},
 };
 
+mod cameras;
 mod sharing;
 mod trash;
 
@@ -109,7 +110,7 @@ impl Scenario {
         let mut choices = Vec::new();
         loop {
             let view = self.view();
-            let quota = Quota { wanted_bytes: needed_bytes, urgent_bytes: 0, above_limit_bytes: u64::MAX };
+            let quota = Quota { wanted_bytes: needed_bytes, above_limit_bytes: u64::MAX, ..Quota::default() };
             let next = self.chooser.next(&self.state, &view, &self.clock, quota).unwrap();
             let Some(choice) = next else { return choices };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
@@ -272,7 +273,7 @@ fn eviction_ends_with_the_file_that_reaches_the_limit() {
 
     let view = scenario.view();
     let mut evicted = |above_limit_bytes| {
-        let quota = Quota { wanted_bytes: 5_000, urgent_bytes: 0, above_limit_bytes };
+        let quota = Quota { wanted_bytes: 5_000, above_limit_bytes, ..Quota::default() };
         scenario
             .chooser
             .next(&scenario.state, &view, &scenario.clock, quota)

@@ -14,6 +14,7 @@ use super::{
     buckets::{evicts_oldest, holds_values},
     multiparts::{Multipart, MultipartSizes},
     planner::working_bytes,
+    shares,
 };
 use crate::{
     blobs::local::dirty_shards::DirtyShards, data::expiry_clock::pause_s,
@@ -28,6 +29,8 @@ pub struct StateView {
     pub uploads: Vec<Multipart>,
     pub buckets: Vec<Bucket>,
     pub trashes: Vec<Trash>,
+    /// The folders of the cameras that have a share.
+    pub camera_folders: Vec<Vec<u8>>,
     /// The bytes that evicting all files and purging all trashes would free.
     pub held: StoredBytes,
     /// Whether `held` may still count shared bytes more than once.
@@ -46,10 +49,11 @@ impl StateView {
         let uploads = multipart_sizes.read(state)?;
         let buckets = state::buckets(state)?;
         let trashes = state::trashes(state)?;
+        let camera_folders = shares::camera_folders(state)?;
 
         let held = account.update(state, &buckets, &trashes, dirty_shards)?;
         let is_estimate = !account.is_complete();
-        Ok(StateView { applied, uploads, buckets, trashes, held, is_estimate })
+        Ok(StateView { applied, uploads, buckets, trashes, camera_folders, held, is_estimate })
     }
 
     pub fn has_delete_oldest_bucket(&self) -> bool {
@@ -60,6 +64,11 @@ impl StateView {
     pub fn evicts(&self, key: &Key) -> bool {
         let name = state::bucket_of(key.as_bytes());
         self.buckets.iter().any(|bucket| evicts_oldest(bucket) && name == Some(bucket.name.as_bytes()))
+    }
+
+    /// Returns the folders of the cameras that have a share of the bucket with this name.
+    pub fn camera_folders_in(&self, bucket: &str) -> &[Vec<u8>] {
+        if bucket == state::CAMERA_BUCKET { &self.camera_folders } else { &[] }
     }
 
     pub fn filled_trashes(&self) -> impl Iterator<Item = &Trash> {

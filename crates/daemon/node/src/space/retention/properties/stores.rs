@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use raft::{Entry, Index, LogId, Payload, Term};
 use replica::{
     Command, Operation, Origin, WallTime,
-    state::{self, Bucket, BucketChange, BucketRules, BucketUsage, Outcome, UploadChange, WhenFull},
+    state::{
+        self, Bucket, BucketChange, BucketRules, BucketUsage, Camera, CameraChange, Outcome, UploadChange,
+        WhenFull,
+    },
 };
 use storage::{MemState, Scan, StateStore};
 use tokio::time::Instant;
@@ -21,6 +24,14 @@ use crate::{
         view::StateView,
     },
 };
+
+/// Returns the operation that registers a camera. `number` must be new each time that the name is added.
+pub fn add_camera(name: &str, number: u64) -> Operation {
+    let key_id = format!("{name}{number}");
+    let added = WallTime::default();
+    let camera = Camera { name: name.into(), key_id, silent_after_s: None, added, request: None };
+    Operation::Camera(CameraChange::Restore(camera))
+}
 
 pub trait Store {
     fn applied(&self) -> Index;
@@ -172,6 +183,7 @@ impl Store for PictureList {
             rules: BucketRules { max_bytes: self.max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None },
             usage: Some(self.usage),
             is_being_indexed: false,
+            evicted_through: 0,
             trash: None,
         }];
         let held = StoredBytes { file_bytes: self.usage.bytes, ..StoredBytes::default() };

@@ -125,7 +125,7 @@ fn entries_of_files_moved_to_a_bucket_without_a_trash_stay_until_writes_would_st
     scenario.run_pass(u64::MAX);
     assert_eq!(scenario.trashed(), ["cams/1", "photos/0"]);
 
-    let urgent = Quota { wanted_bytes: MB, urgent_bytes: 1, above_limit_bytes: 0 };
+    let urgent = Quota { wanted_bytes: MB, urgent_bytes: 1, ..Quota::default() };
     let view = scenario.view();
     let choice = scenario.chooser.next(&scenario.state, &view, &scenario.clock, urgent).unwrap();
     assert_eq!(choice.unwrap().bytes, view.held.record_bytes);
