@@ -19,8 +19,8 @@ use storage::SpaceReport;
 
 use crate::{DatabaseSizes, KeyHash, is_short_of_space, separate::SEPARATE_MIN_BYTES};
 
-/// Smaller values are not counted.
-const VALUE_MIN_BYTES: usize = 1 << 10;
+/// Smaller values are not counted, unless their deletion is announced.
+const VALUE_MIN_BYTES: usize = storage::COUNTED_MIN_BYTES as usize;
 /// The number of slots in `DeadBytes::recent_sizes`.
 const RECENT_SIZES_MAX: usize = 4_096;
 /// The low bits of a slot, which hold the size. The high bits are a tag from the key's hash.
@@ -121,10 +121,15 @@ impl DeadBytes {
     /// Remembers the size of a value that was read.
     pub fn record_read(&self, key: KeyHash, size: usize) {
         if size >= VALUE_MIN_BYTES {
-            let (slot, tag) = slot(key);
-            let size = (size as u64).min((1 << SIZE_BITS) - 1);
-            self.recent_sizes[slot].store(tag | size, Ordering::Relaxed);
+            self.record_size(key, size);
         }
+    }
+
+    /// Remembers the size of a value, however small it is.
+    pub fn record_size(&self, key: KeyHash, size: usize) {
+        let (slot, tag) = slot(key);
+        let size = (size as u64).min((1 << SIZE_BITS) - 1);
+        self.recent_sizes[slot].store(tag | size, Ordering::Relaxed);
     }
 
     /// Accounts for a write that gives the key a value of `new_size` bytes; 0 stands for a deletion. The old

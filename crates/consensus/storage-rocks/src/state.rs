@@ -365,7 +365,7 @@ impl StateStore for RocksState {
                 Write::Delete(_) => {
                     // A value that is deleted unread had its size announced by `expect_delete`.
                     if let Some(size) = deleted_sizes.get(&hash.0) {
-                        self.dead_bytes.record_read(hash, *size);
+                        self.dead_bytes.record_size(hash, *size);
                     }
                     self.dead_bytes.record_write(&prefixed, hash, 0);
                     gaps_guard.delete(&prefixed);

@@ -81,7 +81,7 @@ pub use reserve::Reserve;
 pub use segment_log::SegmentLog;
 pub use space::{FLOOR_DIVISOR, FrozenSize, SpaceMonitor, SpaceReport, SpaceState};
 pub use starts::{OldCopy, STARTS_MAX, StartHistory, StreamId, Witness};
-pub use state_store::{JoinKeyFn, Pair, Scan, StateStore, Write};
+pub use state_store::{COUNTED_MIN_BYTES, JoinKeyFn, Pair, Scan, StateStore, Write};
 pub use tmpfs::is_in_memory;
 
 /// Building blocks for implementing [`StateStore`] and [`StateGenerations`] on a disk.

@@ -6,6 +6,9 @@ use raft::{Index, LogId};
 
 use crate::{Error, SpaceReport};
 
+/// A value below this size counts as reclaimable space only if [`StateStore::expect_delete`] announces its deletion.
+pub const COUNTED_MIN_BYTES: u64 = 1 << 10;
+
 /// An ordered map from bytes to bytes with atomic, unsynced batches.
 ///
 /// Invariants that every engine keeps:
@@ -58,7 +61,7 @@ pub trait StateStore: Send + Sync + 'static {
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error>;
 
     /// Announces the size of a value that is about to be deleted without being read, for the estimate of
-    /// reclaimable space.
+    /// reclaimable space. It counts whatever its size.
     fn expect_delete(&self, _key: &[u8], _size: u64) {}
 
     /// Makes everything written so far durable.

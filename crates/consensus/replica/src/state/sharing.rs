@@ -178,7 +178,9 @@ impl<'a> ApplyBatch<'a> {
             self.save_sharers(location, None);
         }
 
-        self.store.expect_delete(&location.key(), header.meta.size);
+        if header.meta.size >= storage::COUNTED_MIN_BYTES {
+            self.store.expect_delete(&location.key(), header.meta.size);
+        }
         self.writes.push(Write::Delete(location.key()));
         Ok(())
     }

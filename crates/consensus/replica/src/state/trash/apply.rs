@@ -203,7 +203,22 @@ impl ApplyBatch<'_> {
         let header = entry.header()?;
         let lists = [TrashList::All, TrashList::ByAge, TrashList::Later].map(|list| entry.list_key(list));
         let reference = header.own_blob().map(|hash| reference_key(&hash, entry));
-        self.writes.extend(lists.into_iter().chain(reference).chain([entry.own_key()]).map(Write::Delete));
+
+        // Small records make no compaction due by themselves, but a trash may purge millions of them. Only keys,
+        // ids and values count, because the rest compresses to almost nothing, and eviction relies on this space.
+        let [on_all, by_age, _] = &lists;
+        let own_key = entry.own_key();
+        let is_inline = header.location.is_none() && header.meta.blob.is_none();
+        self.store
+            .expect_delete(&own_key, own_key.len() as u64 + if is_inline { header.meta.size } else { 0 });
+        for list_key in [on_all, by_age] {
+            self.store.expect_delete(list_key, size_of_val(&entry.id) as u64);
+        }
+        if let Some(location) = header.location {
+            self.store.expect_delete(&location.key(), header.meta.size);
+        }
+
+        self.writes.extend(lists.into_iter().chain(reference).chain([own_key]).map(Write::Delete));
         self.free_bytes(&entry.key, header)
     }
 

@@ -70,6 +70,8 @@ pub enum Bug {
     ShareJudgedOnce,
     /// A skipped file is not found again after it was moved to another folder.
     MovesIgnored,
+    /// Tiny trash entries count as freed space, and all of them are purged before any picture is evicted.
+    TinyEntriesCount,
 }
 
 #[cfg(test)]

@@ -60,8 +60,8 @@ struct BucketCursor {
 impl Chooser {
     /// Returns the next changes to propose, or `None` if there is nothing to do.
     ///
-    /// Trash entries and values that are due come first, then evictions within `quota`, and last the indexing
-    /// of values that predate their bucket's rules.
+    /// Trash entries and values that are due come first, then evictions within `quota`, then the indexing
+    /// of values that predate their bucket's rules, and last the purges that evictions went ahead of.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
@@ -86,6 +86,9 @@ impl Chooser {
             }
         }
 
+        let unindexed = view.buckets.iter().find(|bucket| bucket.is_being_indexed);
+        let indexing = unindexed.map(|bucket| BucketChange::ListOlder { name: bucket.name.clone() });
+
         self.order.rewind_if_due();
         if quota.wanted_bytes > 0 {
             let evictable =
@@ -99,16 +102,24 @@ impl Chooser {
             if oldest.is_paused() {
                 return Ok(Some(Choice::default()));
             }
-            if let Some(choice) = self.order.next(state, view, clock, oldest, quota)? {
+            if let Some(mut choice) = self.order.next(state, view, clock, oldest, quota)? {
+                // Tiny entries must not hold up the indexing either, because pictures can be evicted only after it.
+                if choice.bytes < quota.wanted_bytes {
+                    choice.changes.extend(indexing);
+                }
                 return Ok(Some(choice));
             }
         }
 
-        let Some(unindexed) = view.buckets.iter().find(|bucket| bucket.is_being_indexed) else {
-            return Ok(None);
-        };
-        let changes = vec![BucketChange::ListOlder { name: unindexed.name.clone() }];
-        Ok(Some(Choice { changes, ..Choice::default() }))
+        match indexing {
+            Some(change) => Ok(Some(Choice { changes: vec![change], ..Choice::default() })),
+            None => self.order.catch_up(state, view, clock),
+        }
+    }
+
+    /// Returns whether purges remain that evictions went ahead of.
+    pub fn is_catching_up(&self) -> bool {
+        self.order.is_catching_up()
     }
 
     /// Merges the first evictable files of these buckets. The cameras' shares are parts of `space_bytes`.

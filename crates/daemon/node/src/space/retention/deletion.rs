@@ -70,7 +70,7 @@ pub struct Choice {
     pub bytes: u64,
     /// The live bytes that the buckets with `delete-oldest` lose for disk space.
     pub evicted_bytes: u64,
-    /// Whether the changes purge short-lived versions, such as a webcam's old frames.
+    /// Whether the changes purge only short-lived versions, such as a webcam's old frames.
     pub is_short_lived: bool,
 }
 
@@ -87,6 +87,10 @@ pub struct Deletion<'a> {
     revisions: BTreeMap<String, BTreeSet<Index>>,
     /// The ids of the trash entries to purge, with their buckets.
     entries: BTreeMap<u64, String>,
+    /// The ids of those that are purged as short-lived versions.
+    short_lived: BTreeSet<u64>,
+    /// How many of the entries are tiny.
+    pub tiny_entries: usize,
     /// The contents that are counted in `freed_bytes`.
     freed: BTreeSet<Content>,
     pub freed_bytes: u64,
@@ -104,6 +108,8 @@ impl<'a> Deletion<'a> {
             keys: BTreeSet::new(),
             revisions: BTreeMap::new(),
             entries: BTreeMap::new(),
+            short_lived: BTreeSet::new(),
+            tiny_entries: 0,
             freed: BTreeSet::new(),
             freed_bytes: 0,
             evicted_bytes: 0,
@@ -114,8 +120,14 @@ impl<'a> Deletion<'a> {
         self.len() == 0
     }
 
+    /// Returns whether the deletion has more than tiny entries.
+    pub fn has_others(&self) -> bool {
+        self.len() > self.tiny_entries
+    }
+
+    /// Returns whether the deletion is full. The caller limits the tiny entries, which do not count here.
     pub fn is_full(&self) -> bool {
-        self.len() >= DELETED_MAX
+        self.len() - self.tiny_entries >= DELETED_MAX
     }
 
     /// Adds a file. If it is the last live copy and is evicted for space, the entries that share its bytes
@@ -147,10 +159,20 @@ impl<'a> Deletion<'a> {
         if self.entries.insert(entry.id, bucket_name(&entry.key)).is_some() {
             return Ok(());
         }
+        if is_tiny(entry) {
+            self.tiny_entries += 1;
+            return Ok(());
+        }
 
         self.freed_bytes += ENTRY_BYTES;
         let contents = BTreeSet::from_iter(state::contents_of_entry(self.state, entry)?);
         self.count_freed(contents, entry.head.meta.size)
+    }
+
+    /// Adds a trash entry that is purged as a short-lived version, whatever the cause of the deletion is.
+    pub fn add_short_lived(&mut self, entry: &TrashEntry) -> Result<(), Error> {
+        self.short_lived.insert(entry.id);
+        self.add_entry(entry)
     }
 
     /// Returns whether keys or uploads that outlast this deletion hold all bytes of `entry`.
@@ -173,23 +195,20 @@ impl<'a> Deletion<'a> {
             changes.push(BucketChange::Retire { name, revisions: Vec::from_iter(revisions) });
         }
 
-        let mut by_bucket: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+        let mut purges: BTreeMap<(String, bool), Vec<u64>> = BTreeMap::new();
         for (id, name) in self.entries {
-            by_bucket.entry(name).or_default().push(id);
+            purges.entry((name, self.short_lived.contains(&id))).or_default().push(id);
         }
-        for (name, ids) in by_bucket {
+        for ((name, is_short_lived), ids) in purges {
+            let cause = if is_short_lived { PurgeCause::ShortLived } else { self.cause };
             for ids in ids.chunks(rules::TRASH_PURGED_MAX) {
-                changes.push(BucketChange::Purge {
-                    name: name.clone(),
-                    ids: ids.to_vec(),
-                    cause: self.cause,
-                });
+                changes.push(BucketChange::Purge { name: name.clone(), ids: ids.to_vec(), cause });
             }
         }
 
         (values > 0).then_some(Choice {
             changes,
-            is_short_lived: false,
+            is_short_lived: self.short_lived.len() == values,
             values,
             bytes: self.freed_bytes,
             evicted_bytes: self.evicted_bytes,
@@ -245,6 +264,12 @@ impl<'a> Deletion<'a> {
         let unread_claim = if holders.len() > HOLDERS_MAX { Claim::Trash } else { Claim::None };
         Ok(staying.map(|holder| self.evicting.claim(holder)).fold(unread_claim, Claim::max))
     }
+}
+
+/// Returns whether an entry is *tiny*. Purging it counts as freeing nothing, because its space comes back only with a
+/// compaction, after very many others.
+pub fn is_tiny(entry: &TrashEntry) -> bool {
+    entry.head.meta.size < storage::COUNTED_MIN_BYTES && !is_planted(Bug::TinyEntriesCount)
 }
 
 fn bucket_name(key: &[u8]) -> String {

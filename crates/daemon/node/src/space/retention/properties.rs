@@ -5,7 +5,7 @@
 //!
 //! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
 //! count, `stalling` the cost of a voter that applies no entries, and `uploads` that of large uploads. `shares`
-//! checks that no camera erases the history of another. `rare` has the histories that are too unlikely to arise at random.
+//! checks that no camera erases the history of another, and `tiny_entries` that no trash makes it wait. `rare` has the histories that are too unlikely to arise at random.
 
 mod cluster;
 mod history;
@@ -14,6 +14,7 @@ mod rare;
 mod shares;
 mod stalling;
 pub mod stores;
+mod tiny_entries;
 mod unequal;
 mod uploads;
 

@@ -463,7 +463,8 @@ impl RetentionTask {
     async fn apply_rules(&mut self, host: &mut impl Host, mut target: EvictionTarget) -> Result<bool, Error> {
         // Skip the barrier if nothing is due. An eviction cannot be tried in advance like this, because
         // choosing it advances the chooser's cursors.
-        if target.bytes == 0 && self.choose_next(host, target).await?.is_none() {
+        let is_evicting = target.bytes > 0 || self.leader.chooser.is_catching_up();
+        if !is_evicting && self.choose_next(host, target).await?.is_none() {
             return Ok(true);
         }
 

@@ -39,6 +39,8 @@ pub struct Cluster<S> {
     pub leader_index: usize,
     /// The outcome of the leader's next deletion.
     pub next_write: WriteOutcome,
+    /// How long each of the leader's writes takes.
+    pub write_time: Duration,
     /// The counters from which the boards measure the incoming data. While they stand still, nothing is evicted
     /// ahead of need.
     pub stored_blobs: StoredBlobs,
@@ -105,6 +107,7 @@ impl<S: Store> Cluster<S> {
             now: Instant::now(),
             leader_index: 0,
             next_write: WriteOutcome::Done,
+            write_time: Duration::ZERO,
             stored_blobs: StoredBlobs::default(),
             boards: (0..boards).map(|_| Board::boot(SavedPeak::default(), low_mark_bytes)).collect(),
             low_mark_bytes,
@@ -319,6 +322,7 @@ impl<S: Store> Host for SimulatedHost<'_, S> {
 
     async fn write(&mut self, change: BucketChange) -> Result<(), Error> {
         let choice = self.choice.as_ref().expect("the order is barrier, refresh, choice, write");
+        self.cluster.now += self.cluster.write_time;
         if self.cluster.next_write != WriteOutcome::Refused {
             let is_last = choice.changes.last() == Some(&change);
             self.cluster.store.write(change);

@@ -165,3 +165,17 @@ fn purge_for_space_frees_what_is_wanted_and_takes_earliest_versions_last() {
 
     assert!((10..50).contains(&purged_earliest), "{purged_earliest}");
 }
+
+#[test]
+fn tiny_entries_do_not_hold_up_the_indexing_of_pictures() {
+    let mut scenario = Scenario::begin();
+    scenario.now_s = 1;
+    scenario.make_with_trash("sensors", BucketRules::default(), DAY_S);
+    (0..2_500).for_each(|_| scenario.write("sensors/1", 10, 1));
+    scenario.make("cams");
+    (0..3).for_each(|number| scenario.write_blob(&format!("cams/{number}"), number));
+    scenario.set_rules("cams", delete_oldest(None));
+
+    let first_eviction = scenario.run_pass(MB).iter().position(|choice| choice.evicted_bytes > 0);
+    assert!(first_eviction.is_some_and(|choices| choices < 5), "{first_eviction:?}");
+}
