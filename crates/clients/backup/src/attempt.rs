@@ -19,6 +19,7 @@ use proto::v1::BackupRecord;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::{
+    blob_filter::BlobFilter,
     chunker::Chunker,
     manifest::Manifest,
     progress::Progress,
@@ -325,6 +326,38 @@ impl BackupAttempt {
     fn record_disk_full(&mut self, error: Error, bytes: u64) {
         self.full.get_or_insert(error);
         self.missing_bytes += bytes.next_multiple_of(self.block_bytes);
+    }
+}
+
+/// Returns how much the repository grows by a backup of the snapshot's keys that begin with `prefix`. Writes nothing.
+pub async fn new_bytes(
+    snapshot: &client::Snapshot,
+    repository: &Repository,
+    prefix: &[u8],
+) -> Result<u64, SnapshotError> {
+    let in_blocks = |bytes: u64| bytes.next_multiple_of(repository.block_bytes);
+    let key_file_bytes = |file: Vec<u8>| match repository.keys(&blake3::hash(&file)) {
+        Some(_) => 0,
+        None => in_blocks(file.len() as u64),
+    };
+
+    let mut chunker = Chunker::default();
+    let mut counted_blobs = BlobFilter::default();
+    let mut bytes = 0;
+    let mut after = Bytes::new();
+    loop {
+        let page = snapshot.keys(prefix, &after).await?;
+        let Some(last) = page.last() else { return Ok(bytes + chunker.finish().map_or(0, key_file_bytes)) };
+        after = last.key.clone();
+
+        for record in &page {
+            bytes += chunker.add(&record.key, &line_of(record)).map_or(0, key_file_bytes);
+            if hash_of(record)
+                .is_some_and(|hash| counted_blobs.insert(&hash) && !repository.has_blob(&hash, record.size))
+            {
+                bytes += in_blocks(record.size);
+            }
+        }
     }
 }
 

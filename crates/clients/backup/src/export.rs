@@ -21,6 +21,7 @@ use transfer::{
     folder_identity::PinnedFolder,
     mounts,
     names::{LocalTarget, target_of},
+    space_guard::growth_bytes,
 };
 
 use crate::{
@@ -90,6 +91,17 @@ impl<'a> Exporter<'a> {
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
         synced.map_err(|error| file_error("sync", self.path, error))?;
         self.pinned.check()
+    }
+
+    /// Returns how much the folder grows if all files are written.
+    pub async fn new_bytes(&self) -> u64 {
+        let mut bytes = 0_u64;
+        for file in &self.plan.manifest.files {
+            for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
+                bytes = bytes.saturating_add(growth_bytes(self.path, &record.key, size_of(&record)));
+            }
+        }
+        bytes
     }
 
     /// Reports only the files that have other contents, and writes nothing.

@@ -7,6 +7,8 @@
 //!   of other attempts is bounded, so a backup that is slower than the cluster's writers still ends.
 //! - If the disk is full, space is [freed](crate::prune) and the backup is tried again, until no backup is
 //!   left to delete or trim.
+//! - A backup to the disk of this board's node is refused before its first value if it would make that node evict.
+//!   No older backup is deleted for it.
 //! - The cluster learns only of complete backups of all keys, and never of stale ones.
 //! - A stale backup, which is read from one board without a quorum, uses only one snapshot, because no other
 //!   node could help.
@@ -17,7 +19,7 @@ use proto::v1::{CompleteBackupRequest, Reason};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    attempt::{BackupAttempt, OldValues, UnsavedKey, UnsavedReason},
+    attempt::{BackupAttempt, OldValues, UnsavedKey, UnsavedReason, new_bytes},
     manifest::Manifest,
     progress::Progress,
     prune::{PendingBackup, PruneBlocker, PruneReport, Pruner, SpaceRemedy},
@@ -25,6 +27,7 @@ use crate::{
 };
 use client::{Client, Error, Kind, Snapshot, SnapshotError};
 use transfer::{
+    space_guard::SpaceGuard,
     text::{counted, size},
     wait_notice,
 };
@@ -57,6 +60,8 @@ pub struct Saver<'a> {
     pub pruner: &'a Pruner,
     pub prefix: &'a [u8],
     pub progress: Arc<dyn Progress>,
+    /// The limit for a repository on the disk of this board's node.
+    pub space_guard: Option<SpaceGuard>,
 }
 
 /// A backup that is on the disk.
@@ -74,6 +79,8 @@ pub struct SavedBackup {
 struct RetryState {
     /// `None` until the first snapshot is taken.
     old_values: Option<Arc<OldValues>>,
+    /// Whether the backup has passed its space guard.
+    is_space_checked: bool,
     /// The number of failed attempts that saved no old value.
     failures: u32,
     /// The number of consecutive failures without progress.
@@ -158,16 +165,24 @@ impl Saver<'_> {
             let old_values = retries.old_values.get_or_insert_with(first).clone();
             let old_values_before = old_values.saved();
             let written_before = self.repository.written();
-            match BackupAttempt::run(
-                snapshot,
-                &self.repository,
-                self.prefix,
-                &retries.too_large,
-                &old_values,
-                &self.progress,
-            )
-            .await
-            {
+            let attempt = async {
+                if let Some(guard) = self.space_guard.as_ref().filter(|_| !retries.is_space_checked) {
+                    let bytes = new_bytes(&snapshot, &self.repository, self.prefix).await?;
+                    guard.check_job(bytes).map_err(SnapshotError::Final)?;
+                    retries.is_space_checked = true;
+                }
+                let too_large = &retries.too_large;
+                BackupAttempt::run(
+                    snapshot,
+                    &self.repository,
+                    self.prefix,
+                    too_large,
+                    &old_values,
+                    &self.progress,
+                )
+                .await
+            };
+            match attempt.await {
                 Ok(attempt) => {
                     let too_large = attempt.gaps.iter().filter(|gap| gap.cause == UnsavedReason::TooLarge);
                     retries.too_large.extend(too_large.map(|gap| gap.hash));

@@ -4,6 +4,7 @@
 //! - `names` turns keys into relative paths, and `destination` places them in a download folder.
 //! - `mounts` reads the mount table, to recognize a missing disk.
 //! - `folder_identity` notices that a folder was renamed or unplugged during a command.
+//! - `space_guard` keeps a job from filling the disk of this board's node.
 //!
 //! The cluster:
 //! - `remote_lookup` finds out which keys are stored already.
@@ -30,5 +31,6 @@ pub mod pacer;
 pub mod quote;
 pub mod remote_lookup;
 pub mod room_wait;
+pub mod space_guard;
 pub mod text;
 pub mod wait_notice;

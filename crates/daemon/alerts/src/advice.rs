@@ -151,7 +151,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Check the remote and that its disk is mounted, compare /etc/rusty-kv/mirror on the boards, and test the \
              password. Then, on a board whose settings are right, `sudo rusty-kv mirror adopt NAME` accepts a copy of \
              the cameras that you have emptied. `sudo rusty-kv mirror check NAME --send` instead sends all missing \
-             files again, which albums need. A weak key needs a new mirror with a new password instead."
+             files again, which albums need. A weak key needs a new mirror with a new password instead, \
+             and a copy on a full card another disk."
         }
         Condition::MirrorBehind => {
             "`sudo journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \

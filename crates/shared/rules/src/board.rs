@@ -1,7 +1,8 @@
-//! Checks of a board's clock, power supply and backup timers.
+//! Checks of a board's clock, power supply, file systems and backup timers.
 
 use std::{
     fs,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
@@ -10,6 +11,9 @@ use std::{
 pub const CLOCK_SET_FROM_MS: u64 = 1_735_689_600_000;
 /// Where the kernel lists its sensors.
 pub const SENSORS: &str = "/sys/class/hwmon";
+
+/// How many links in a row are followed, as in Linux.
+const LINKS_MAX: usize = 40;
 
 /// Where systemd links the enabled timers, relative to the root directory.
 pub const ENABLED_TIMERS: &str = "etc/systemd/system/timers.target.wants";
@@ -22,6 +26,18 @@ pub fn backup_timer_ms(root: &Path) -> Option<u64> {
     // This is the time of the link. That of the unit changes with each upgrade.
     let enabled = timers.filter_map(|link| link.metadata().ok()?.modified().ok()).min()?;
     Some(enabled.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
+}
+
+/// Returns an id of the file system that has `path`, or would have it. Processes get the same id only on one machine,
+/// also from different containers. `None` if the kernel does not tell.
+pub fn file_system_id(path: &Path) -> Option<String> {
+    let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+
+    // A link may lead to a file that does not exist yet.
+    let follow = |link: &PathBuf| Some(link.parent()?.join(fs::read_link(link).ok()?));
+    let path = std::iter::successors(std::path::absolute(path).ok(), follow).take(LINKS_MAX).last()?;
+    let device = path.ancestors().find_map(|ancestor| fs::metadata(ancestor).ok())?.dev();
+    Some(format!("{}:{device}", boot_id.trim()))
 }
 
 /// Whether the kernel considers the clock synchronized. A board without a battery boots in the past and

@@ -46,6 +46,8 @@ pub const MIRROR_GAPS_MAX: usize = 256;
 pub const MIRROR_STRAY_BOARDS_MAX: usize = 16;
 /// Follows a board's name in that list if the board sends nothing, because anybody has its encryption key.
 pub const MIRROR_WEAK_KEY_SUFFIX: &str = " (weak key)";
+/// Follows a board's name in that list if the board sends nothing, because the copy would fill its node's disk.
+pub const MIRROR_NO_SPACE_SUFFIX: &str = " (no space)";
 
 /// The S3 error message for an access key with the role `add` that finds a name taken. Mirrors of other
 /// clusters parse this message and its two optional suffixes.

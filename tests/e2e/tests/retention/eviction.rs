@@ -301,3 +301,39 @@ async fn sync_waits_for_space_but_not_for_ever() {
     });
     assert_eq!(keys(&cluster), ["1.jpg"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn quiet_camera_keeps_its_share_and_lets_no_old_file_in() {
+    let cluster = Cluster::new("eviction-share", 1, Discovery::Alone).serving_http();
+    let cluster = with_rule(cluster, &["--max", "4.5MB"]).await;
+    for camera in ["door", "garden"] {
+        cluster.cli(&["camera", "add", camera], 0);
+    }
+
+    // The door's picture is older than all of the garden's, and within the door's share.
+    let (door, garden) = (cluster.path().join("door.jpg"), cluster.path().join("garden"));
+    fs::write(&door, Noise::new(0, MB / 2).into_bytes()).unwrap();
+    let month_ago = SystemTime::now() - Duration::from_secs(30 * 86_400);
+    File::options().write(true).open(&door).unwrap().set_modified(month_ago).unwrap();
+    cluster.cli(&["upload", "cams/door/0.jpg", text(&door)], 0);
+    fs::create_dir(&garden).unwrap();
+    for day in 1..=5 {
+        shoot(&garden, day);
+        cluster
+            .cli(&["upload", &format!("cams/garden/{day}.jpg"), text(&garden.join(format!("{day}.jpg")))], 0);
+    }
+    let left = ["door/0.jpg", "garden/3.jpg", "garden/4.jpg", "garden/5.jpg"];
+    let kept = async || keys(&cluster);
+    eventually(LIMIT_S, "the garden's first picture is evicted", kept, |keys| {
+        !keys.contains(&"garden/1.jpg".into())
+    })
+    .await;
+
+    // Going by the door's picture, an evicted one could come back for it, and would evict a newer one instead.
+    let synced = cluster.command(&["sync", text(&garden), "cams/garden/"]);
+    assert!(String::from_utf8_lossy(&synced.stderr).contains("--evict-newer"), "{synced:?}");
+    assert!(!keys(&cluster).contains(&"garden/1.jpg".into()));
+    assert!(left.iter().all(|key| keys(&cluster).contains(&key.to_string())));
+    assert!(cluster.cli(&["camera", "remove", "door"], 0).contains("lose their share"));
+}

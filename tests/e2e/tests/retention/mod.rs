@@ -4,6 +4,7 @@
 mod eviction;
 mod failed_uploads;
 mod full_disks;
+mod one_card;
 mod stalled_voter;
 mod working_space;
 

@@ -2,6 +2,7 @@
 
 use std::{
     io::{IsTerminal as _, stdout},
+    path::Path,
     sync::Arc,
 };
 
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use crate::{
     cluster::{connect::connect, dropouts, lost_blobs},
     input::settings::Settings,
-    local_node::socket,
+    local_node::{socket, space::guard_for},
     terminal::{
         bar::TransferBar,
         console::Console,
@@ -19,6 +20,7 @@ use crate::{
     },
 };
 use client::{Client, Error, Item, Kind, Listing, Meta, Progress, Sink, Snapshot};
+use transfer::space_guard::SpaceGuard;
 
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "a command has one, and a copy for each file in flight")]
@@ -70,6 +72,11 @@ impl ReadSource {
     /// Returns the cluster's client, or `None` for a stale read, which must not wait for the cluster.
     pub fn cluster(&self) -> Option<&Client> {
         if let ReadSource::Cluster(client) = self { Some(client) } else { None }
+    }
+
+    /// Returns the guard for a job that writes what it reads from here to `target`, if it needs one.
+    pub async fn space_guard(&self, target: &Path) -> Option<SpaceGuard> {
+        guard_for(target, async || self.cluster().cloned()).await
     }
 
     pub fn list(&self, prefix: &[u8]) -> KeyListing {

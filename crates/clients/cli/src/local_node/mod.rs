@@ -3,3 +3,4 @@
 pub mod own_node;
 pub mod reach;
 pub mod socket;
+pub mod space;

@@ -78,6 +78,11 @@ pub fn is_missing_service() -> bool {
     rustix::process::geteuid().is_root() && present().is_none() && Path::new(SERVICE_DATA_DIR).is_dir()
 }
 
+/// Whether this machine seems to have a node. Unlike `present`, this also works for users who cannot see its socket.
+pub fn may_have_node() -> bool {
+    present().is_some() || Path::new(SERVICE_DATA_DIR).is_dir()
+}
+
 /// The node's socket: the named one, whether or not it exists, or else one that exists at a default path.
 pub fn present() -> Option<PathBuf> {
     if let Some(named) = named() {

@@ -168,6 +168,13 @@ fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
                  make a new one: docs/upgrading.md#replace-a-weak-key"
             );
         }
+        let mut boards = proof.stray_boards.iter();
+        if let Some(board) = boards.find_map(|board| board.strip_suffix(rules::MIRROR_NO_SPACE_SUFFIX)) {
+            return format!(
+                "{board} sends nothing for the mirror {name}, because its folder is on the disk of the node's data, \
+                 where the copy would evict pictures; mirror to another disk"
+            );
+        }
         if proof.stray_boards.is_empty() && proof.is_uncertain {
             return format!(
                 "the copy of the mirror {name} may lack files; `sudo rusty-kv mirror check {name} --send` sends \

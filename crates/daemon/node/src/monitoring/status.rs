@@ -173,7 +173,10 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         untold_receivers: node.alerts.untold_receivers(Instant::now()),
         cloned_card: node.book.clones.proven(Instant::now()).pop(),
         split_boards: node.book.split.proven(Instant::now()),
-        space: Some(node.disk.findings_to_wire()),
+        space: Some(wire::SpaceFindings {
+            data_disk: crate::space::retention::data_disk(node),
+            ..node.disk.findings_to_wire()
+        }),
         custom_certificate: node.custom_certificate.status(),
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),

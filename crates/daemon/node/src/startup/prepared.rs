@@ -132,7 +132,7 @@ impl PreparedNode {
         let member = MemberParts { log, image, generations, anchor, fatal, services };
         let node = Arc::new(Node::new(parts));
 
-        report_data_in_memory(&node);
+        examine_file_system(&node);
         // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
         if let Err(error) = node.revocations.load(&*node.state.get()) {
             log::error!(error:%; "cannot read which logins are revoked, so this node accepts none");
@@ -175,9 +175,12 @@ impl PreparedNode {
     }
 }
 
-/// Warns if the data directory is in memory, where it would not survive a reboot.
-fn report_data_in_memory(node: &Node) {
+/// Notes the data directory's file system, and warns if that is in memory, where it would not survive a reboot.
+fn examine_file_system(node: &Node) {
     let Config { data_dir, storage, .. } = node.config();
+    if let Some(id) = rules::board::file_system_id(data_dir) {
+        node.hardware.data_file_system.get_or_init(|| id);
+    }
     if storage::is_in_memory(data_dir) {
         log::warn!(
             message_id = events::DATA_IN_MEMORY, data_dir:% = data_dir.display();

@@ -107,6 +107,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         pruner: &pruner,
         prefix: &prefix,
         progress: on_terminal(console, &bar),
+        space_guard: source.space_guard(repository.dir()).await,
     };
     let mut freed = None;
     let saved = unless_interrupted(saver.save(&mut freed)).await?;

@@ -20,19 +20,21 @@ use crate::{
         names::last_part,
         remote_lookup::hash_of_file,
         report::{TransferAction, TransferReport},
-        source::ReadSource,
+        source::{KeyListing, ReadSource},
     },
     input::{
         args::{Bytes, bytes},
         settings::Settings,
     },
     json_output,
+    local_node::socket,
     operands::escaped_key::resolve_key,
     process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind, Meta, Sink, standard};
 use hints::{DownloadArgs, download_command};
+use transfer::space_guard::{SMALL_JOB_BYTES, growth_bytes};
 
 /// How long half-written files may take to be removed after Ctrl+C.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -134,6 +136,8 @@ async fn download_key(
         console.message(&format!("rusty-kv: warning: {}\n  {}", unmounted.message, unmounted.next));
     }
 
+    check_space_for_file(source, key, &file).await?;
+
     let old = if console.shows_messages() { OldFile::read(&file).await } else { None };
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
@@ -224,7 +228,11 @@ async fn download_prefix(
         return Err(download_args.no_folder(folder).await);
     }
 
+    let key_folder = &prefix[..prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
     mounts::check_listed(folder)?;
+    if let Some(guard) = source.space_guard(folder).await {
+        guard.check_job(new_bytes(source.list(prefix), key_folder, folder).await?)?;
+    }
     let is_new_folder = !folder.exists();
 
     let bar = FilesBar::new(console, stall_notice::CLUSTER_OR_DISK);
@@ -236,7 +244,6 @@ async fn download_prefix(
 
     let mut tasks = FetchTasks::new();
     let mut report = TransferReport::default();
-    let key_folder = &prefix[..prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
     let fetcher =
         FolderFetcher { source, prefix: key_folder, path: folder, keeps_existing, console, bar: &bar };
     let outcome = unless_interrupted(fetcher.fetch(first_page, listing, &mut tasks, &mut report)).await?;
@@ -256,6 +263,32 @@ async fn download_prefix(
         ));
     }
     Ok(exit)
+}
+
+/// Fails if writing the value of `key` to `file` would make this board's node evict pictures.
+async fn check_space_for_file(source: &ReadSource, key: &[u8], file: &Path) -> Result<(), Error> {
+    if !socket::may_have_node() {
+        return Ok(());
+    }
+
+    // If the key cannot be listed, the download itself says why.
+    let page = source.list(key).next_page().await.ok().flatten().unwrap_or_default();
+    let size = page.first().filter(|item| item.key == key).map_or(0, |item| item.meta.size);
+    if size < SMALL_JOB_BYTES {
+        return Ok(());
+    }
+    source.space_guard(file).await.map_or(Ok(()), |guard| guard.check_job(size))
+}
+
+/// Returns how much `folder` grows by the keys of `listing`, whose paths leave out `key_folder`.
+async fn new_bytes(mut listing: KeyListing, key_folder: &[u8], folder: &Path) -> Result<u64, Error> {
+    let mut bytes = 0_u64;
+    while let Some(page) = listing.next_page().await? {
+        let growths =
+            page.iter().map(|item| growth_bytes(folder, &item.key[key_folder.len()..], item.meta.size));
+        bytes = growths.fold(bytes, u64::saturating_add);
+    }
+    Ok(bytes)
 }
 
 /// Counts the keys and bytes below `prefix`, and gives the totals to the progress bar. If the listing fails,

@@ -64,6 +64,7 @@ impl<'a> Candidate<'a> {
             self.register().await?;
         }
         self.audit.require_secret_key().await?;
+        Box::pin(self.audit.require_space()).await?;
 
         let mut queue = self.queue()?;
         loop {

@@ -173,6 +173,12 @@ impl<'a> MainLoop<'a> {
         let reason = tokio::select! {
             outcome = &mut work => return outcome.map(|()| ReleaseReason::Stopped),
             held = self.candidate.hold(tenure, &worker) => held.map(|()| ReleaseReason::MarkerFound)?,
+            error = Box::pin(self.audit.space_runs_out()) => {
+                // Cancel the transfers, which take the space, but keep the files that have arrived.
+                drop(work);
+                let _sent_again_otherwise = timeout(STOP_TIMEOUT, Box::pin(worker.save())).await;
+                return Err(error);
+            }
             _ = stop => ReleaseReason::Stopped,
         };
 
@@ -188,6 +194,8 @@ impl<'a> MainLoop<'a> {
         while !self.candidate.register().await? {
             sleep(BUCKET_POLL_PERIOD).await;
         }
+        // The election may have been long ago.
+        Box::pin(self.audit.require_space()).await?;
         if !is_stray {
             self.audit.check_as_worker().await.map_err(CheckError::into_error)?;
         }

@@ -19,6 +19,7 @@ use crate::{
     cluster::{connect::connect, dropouts},
     files::report::TransferReport,
     input::settings::Settings,
+    local_node::space::guard_for,
     process::{exit::Exit, interrupt::unless_interrupted},
     terminal::{
         backup_progress::on_terminal, console::Console, escape::escape, files_bar::FilesBar, stall_notice,
@@ -75,7 +76,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     };
 
     if let Some(folder) = &args.to {
-        let result = unless_interrupted(run.write_to_folder(folder)).await?;
+        let result = unless_interrupted(run.write_to_folder(folder, settings)).await?;
         run.bar.clear();
         return run.conclude(result);
     }
@@ -104,8 +105,11 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
 
 impl RestoreRun<'_> {
     /// Writes the keys as plain files into `folder`, after asking the user if that is needed.
-    async fn write_to_folder(&mut self, folder: &Path) -> Result<RestoreEnd, Error> {
+    async fn write_to_folder(&mut self, folder: &Path, settings: &Settings) -> Result<RestoreEnd, Error> {
         let exporter = Exporter::open(self.plan, self.prefix, folder, self.args.overwrite)?;
+        if let Some(guard) = guard_for(folder, async || connect(settings).await.ok()).await {
+            guard.check_job(exporter.new_bytes().await)?;
+        }
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             exporter.preview_replacements(&mut replacements).await?;

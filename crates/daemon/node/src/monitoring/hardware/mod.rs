@@ -6,7 +6,7 @@ mod sampling;
 use std::{
     collections::VecDeque,
     sync::{
-        Mutex,
+        Mutex, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Instant,
@@ -34,6 +34,8 @@ pub struct Hardware {
     data_in_memory: AtomicBool,
     /// The last result of [`rules::board::backup_timer_ms`].
     backup_timer_ms: Mutex<Option<u64>>,
+    /// The [id](rules::board::file_system_id) of the data directory's file system, once it is known.
+    pub data_file_system: OnceLock<String>,
 }
 
 impl Hardware {

@@ -340,6 +340,7 @@ impl Disk {
             snapshot_does_not_fit: self.is_short_for_snapshot.load(Ordering::Relaxed),
             transfer_does_not_fit: findings.transfer_does_not_fit,
             unfinished_upload_bytes: findings.unfinished_upload_bytes,
+            data_disk: None,
         }
     }
 

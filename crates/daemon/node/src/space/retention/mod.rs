@@ -94,6 +94,18 @@ pub fn has_headroom_for(node: &Node, bytes: u64) -> bool {
     headroom_bytes - margin_bytes >= bytes
 }
 
+/// Describes this node's disk for the commands on its board that would write to it; `None` unless a bucket evicts.
+pub(crate) fn data_disk(node: &Node) -> Option<proto::v1::DataDisk> {
+    // Only a bucket that evicts limits the others.
+    node.disk.allowance.left_bytes()?;
+    let margin_bytes = margin(node.disk.low_mark_bytes());
+    Some(proto::v1::DataDisk {
+        file_system: node.hardware.data_file_system.get()?.clone(),
+        headroom_bytes: (node.disk.reading().spare_bytes() - margin_bytes).or_zero(),
+        margin_bytes,
+    })
+}
+
 /// Returns how much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
     let space = *node.disk.space.borrow();

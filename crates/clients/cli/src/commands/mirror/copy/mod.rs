@@ -15,4 +15,5 @@ pub mod names;
 pub mod position;
 pub mod proof;
 pub mod record;
+mod space;
 pub mod worker;

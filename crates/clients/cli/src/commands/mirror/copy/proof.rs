@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use proto::v1::{MirrorProof, WrittenFile};
-use rules::{MIRROR_STRAY_BOARDS_MAX, MIRROR_WEAK_KEY_SUFFIX};
+use rules::{MIRROR_NO_SPACE_SUFFIX, MIRROR_STRAY_BOARDS_MAX, MIRROR_WEAK_KEY_SUFFIX};
 use time::OffsetDateTime;
 
 const MARKER_PERIOD: Duration = Duration::from_hours(12);
@@ -79,19 +79,25 @@ pub fn needs_comparison(proof: &MirrorProof) -> bool {
 /// stray.
 pub fn record_board(proof: &mut MirrorProof, board: &str, identity: CopyIdentity) {
     set_listed(proof, board, identity == CopyIdentity::Other);
-    set_listed(proof, &weak_key_entry(board), false);
+    set_listed(proof, &entry_with(board, MIRROR_WEAK_KEY_SUFFIX), false);
 }
 
 /// Lists `board` as one that sends nothing because of its weak key. That raises `mirror-broken` at nodes of
 /// every version, because the entry is in the list of stray boards.
 pub fn record_weak_key(proof: &mut MirrorProof, board: &str) {
     set_listed(proof, board, false);
-    set_listed(proof, &weak_key_entry(board), true);
+    set_listed(proof, &entry_with(board, MIRROR_WEAK_KEY_SUFFIX), true);
 }
 
-fn weak_key_entry(board: &str) -> String {
-    let end = board.floor_char_boundary(BOARD_ENTRY_MAX_BYTES - MIRROR_WEAK_KEY_SUFFIX.len());
-    format!("{}{MIRROR_WEAK_KEY_SUFFIX}", &board[..end])
+/// Lists `board` as one that sends nothing because the copy would fill its node's disk, or ends that.
+pub fn record_space(proof: &mut MirrorProof, board: &str, fits: bool) {
+    set_listed(proof, &entry_with(board, MIRROR_NO_SPACE_SUFFIX), !fits);
+}
+
+/// Returns the entry of the stray boards for `board` with this suffix.
+fn entry_with(board: &str, suffix: &str) -> String {
+    let end = board.floor_char_boundary(BOARD_ENTRY_MAX_BYTES - suffix.len());
+    format!("{}{suffix}", &board[..end])
 }
 
 /// Adds `entry` to the stray boards if the list has room, or removes it.

@@ -137,6 +137,11 @@ impl Remote {
         disk::run(&self.rclone.disk, check).await
     }
 
+    /// Returns the destination's folder if it is on this machine.
+    pub fn local_folder(&self) -> Option<&std::path::Path> {
+        self.rclone.disk.as_deref().map(LocalDisk::folder)
+    }
+
     /// Returns the access that the last call of `probe` has found, or `Read` before the first.
     pub fn access(&self) -> RemoteAccess {
         self.access.get()

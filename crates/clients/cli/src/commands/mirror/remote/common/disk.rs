@@ -42,6 +42,10 @@ impl LocalDisk {
         LocalDisk { folder, deepest_mount: AtomicUsize::new(0) }
     }
 
+    pub fn folder(&self) -> &std::path::Path {
+        &self.folder
+    }
+
     /// Fails if the disk is certainly missing: it is not mounted, although `/etc/fstab` lists it or an
     /// earlier check saw it.
     pub fn check(&self) -> Result<(), Error> {

@@ -1,0 +1,81 @@
+//! Stops a mirror to a local folder before it fills the disk of this board's node, and makes all boards evict.
+
+use std::{path::Path, time::Duration};
+
+use client::{Error, Kind};
+use proto::v1::{Mirror, Revisions};
+use tokio::time::sleep;
+use transfer::space_guard::{SpaceGuard, growth_bytes};
+
+use super::{
+    audit::{Audit, board_name},
+    proof::record_space,
+    record,
+};
+use crate::local_node::space::guard_for;
+
+/// How often a worker checks the space. The guard's margin takes what it writes meanwhile.
+const CHECK_PERIOD: Duration = Duration::from_secs(5);
+
+impl Audit<'_> {
+    /// Fails if the files that the copy lacks would make this board's node evict, and records that for the alert
+    /// `mirror-broken`.
+    pub async fn require_space(&self) -> Result<(), Error> {
+        let Some(folder) = self.remote.local_folder() else { return Ok(()) };
+        let guard = guard_for(folder, async || Some(self.client.clone())).await;
+        let Some(stored) = record::fetch(self.client, &self.settings.name).await? else { return Ok(()) };
+
+        let verdict = match guard {
+            Some(guard) => self.check_unsent(&guard, folder, &stored).await,
+            None => Ok(()),
+        };
+        if verdict.as_ref().is_err_and(|error| !is_refusal(error)) {
+            return verdict;
+        }
+        record::update(self.client, &stored, None, |proof| {
+            record_space(proof, &board_name(), verdict.is_ok())
+        })
+        .await?;
+        verdict
+    }
+
+    /// Completes with the guard's refusal once the copy no longer fits. Other errors are left to the worker.
+    pub async fn space_runs_out(&self) -> Error {
+        loop {
+            sleep(CHECK_PERIOD).await;
+            let Some(folder) = self.remote.local_folder() else { continue };
+            if let Some(guard) = guard_for(folder, async || Some(self.client.clone())).await
+                && let Ok(stored) = self.stored().await
+                && let Err(error) = self.check_unsent(&guard, folder, &stored).await
+                && is_refusal(&error)
+            {
+                return error;
+            }
+        }
+    }
+
+    /// Sums up the files that the mirror has yet to send, until the guard refuses them.
+    async fn check_unsent(&self, guard: &SpaceGuard, folder: &Path, stored: &Mirror) -> Result<(), Error> {
+        let position = stored.position.clone().unwrap_or_default();
+        let new_files = Revisions { after: position.head, through: u64::MAX };
+
+        let mut bytes = 0_u64;
+        for mut range in [new_files].into_iter().chain(position.gaps) {
+            while range.through > range.after {
+                let page = self.written_files(range).await?;
+                for file in &page.files {
+                    let name = file.key.strip_prefix(&self.settings.prefix[..]).unwrap_or(&file.key);
+                    bytes = bytes.saturating_add(growth_bytes(folder, name, file.size));
+                }
+                guard.check_endless_job(bytes)?;
+                range.through = page.revisions.map_or(0, |listed| listed.after).min(range.through - 1);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether an error of `check_unsent` is from the guard, and not from the cluster.
+fn is_refusal(error: &Error) -> bool {
+    error.kind == Kind::File
+}
