@@ -120,7 +120,8 @@ async fn unannounced_video_evicts_a_tenth_and_the_announced_one_is_stored() {
     let refused = curl.run(&[&send[..], &["-H", "Transfer-Encoding: chunked", &http]].concat());
     assert!(refused.out.contains("rusty-kv upload"), "{refused:?}");
     let left = site.pictures();
-    assert!((PICTURES * 9 / 10 - 1..PICTURES).contains(&left), "{left} pictures are left");
+    // An eviction frees a portion more than is needed, and its last picture goes whole.
+    assert!((PICTURES * 9 / 10 - 2..PICTURES).contains(&left), "{left} pictures are left");
 
     // The grant of one board counts at all, also under the next leader.
     let running = site.endpoints[followers[0]].begin_put("album/video", video, 0).await.unwrap();
