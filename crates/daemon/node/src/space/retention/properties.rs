@@ -5,7 +5,8 @@
 //!
 //! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
 //! count, `stalling` the cost of a voter that applies no entries, and `uploads` that of large uploads. `shares`
-//! checks that no camera erases the history of another, and `tiny_entries` that no trash makes it wait. `rare` has the histories that are too unlikely to arise at random.
+//! checks that no camera erases the history of another, and `tiny_entries` that no trash makes it wait. `rare` has the
+//! histories that are too unlikely to arise at random.
 
 mod cluster;
 mod history;
@@ -17,6 +18,7 @@ pub mod stores;
 mod tiny_entries;
 mod unequal;
 mod uploads;
+mod world;
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -206,7 +206,7 @@ impl Store for PictureList {
 }
 
 /// The sizes of files, by their numbers.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Files {
     pub sizes: BTreeMap<u64, u64>,
     pub bytes: u64,
