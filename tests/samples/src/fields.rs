@@ -210,7 +210,7 @@ impl Fields<'_> {
 
     /// An id that usually belongs to an entry in the bucket's trash.
     pub fn trash_id(&mut self, bucket: &str) -> u64 {
-        let ids = state::oldest_trash_ids(self.state, bucket, TrashList::All, usize::MAX);
+        let ids = state::trash_ids_after(self.state, bucket, TrashList::All, Default::default(), usize::MAX);
         self.existing(ids).unwrap_or_else(|| self.number())
     }
 

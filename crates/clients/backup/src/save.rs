@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn value_is_old_up_to_the_first_snapshot_unless_its_revision_is_unknown() {
+    fn value_is_old_up_to_the_first_snapshot() {
         for (modify_revision, expected) in [(1, 1), (70, 1), (71, 0)] {
             let old_values = OldValues::new(70);
             old_values.record_saved(&BackupRecord { modify_revision, ..BackupRecord::default() });

@@ -124,7 +124,9 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
 
     for trash in state::trashes(state).unwrap_or_default() {
         for list in [TrashList::All, TrashList::ByAge, TrashList::Later] {
-            for id in state::oldest_trash_ids(state, &trash.name, list, PAGE_ITEMS).unwrap_or_default() {
+            for id in state::trash_ids_after(state, &trash.name, list, Default::default(), PAGE_ITEMS)
+                .unwrap_or_default()
+            {
                 let _ = state::trash_entry(state, &trash.name, id);
             }
         }

@@ -151,8 +151,8 @@ pub use transactions::{
 pub use trash::{
     Departure, PurgeCause, PurgedFiles, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition,
     Whereabouts, is_short_lived, live_copy, moved_copy, newest_entry_with_blob, newest_trash_ids,
-    next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry, trash_ids_after, trashed_record,
-    trashes, whereabouts,
+    next_trash_entry, trash, trash_entries, trash_entry, trash_ids_after, trashed_record, trashes,
+    whereabouts,
 };
 use trust::TrustRecords;
 pub use trust::{

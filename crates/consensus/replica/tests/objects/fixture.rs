@@ -148,7 +148,7 @@ pub fn copy(store: &MemState, from: &str, name: &str) -> Operation {
 
 /// Purges all entries of a trash that the cause allows.
 pub fn purge(store: &MemState, name: &str, cause: PurgeCause) -> Operation {
-    let ids = state::oldest_trash_ids(store, name, TrashList::All, usize::MAX).unwrap();
+    let ids = state::trash_ids_after(store, name, TrashList::All, Default::default(), usize::MAX).unwrap();
     Operation::Bucket(BucketChange::Purge { name: name.into(), ids, cause })
 }
 
@@ -307,7 +307,11 @@ fn audit_trashes(store: &MemState) {
         ];
         for (list, expected) in lists {
             let expected: Vec<u64> = expected.into_iter().map(|(_, id)| id).collect();
-            assert_eq!(state::oldest_trash_ids(store, name, list, usize::MAX).unwrap(), expected, "{list:?}");
+            assert_eq!(
+                state::trash_ids_after(store, name, list, Default::default(), usize::MAX).unwrap(),
+                expected,
+                "{list:?}"
+            );
             list_item_count += expected.len();
         }
 

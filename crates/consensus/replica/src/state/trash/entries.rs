@@ -99,16 +99,6 @@ pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option
     Ok(Some(entry))
 }
 
-/// The first ids on a list.
-pub fn oldest_trash_ids(
-    store: &dyn StateStore,
-    name: &str,
-    list: TrashList,
-    max_items: usize,
-) -> Result<Vec<u64>, Error> {
-    trash_ids_after(store, name, list, TrashPosition::default(), max_items)
-}
-
 /// The first ids after this place on a list.
 pub fn trash_ids_after(
     store: &dyn StateStore,

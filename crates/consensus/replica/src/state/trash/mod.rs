@@ -27,8 +27,8 @@ use storage::StateStore;
 pub(super) use apply::TrashCache;
 pub use entries::{
     TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, moved_copy, newest_entry_with_blob,
-    newest_trash_ids, next_trash_entry, oldest_trash_ids, trash_entries, trash_entry, trash_ids_after,
-    trashed_record, whereabouts,
+    newest_trash_ids, next_trash_entry, trash_entries, trash_entry, trash_ids_after, trashed_record,
+    whereabouts,
 };
 pub(super) use entries::{entry_after, entry_of, first_id_at};
 pub use formats::Departure;

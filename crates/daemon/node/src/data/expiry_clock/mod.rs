@@ -199,6 +199,11 @@ impl ExpiryClock {
         next.map_or(latest, |next| next.min(latest))
     }
 
+    /// Returns a lower bound of the seconds since the clock read `at`.
+    pub fn elapsed_s(&self, at: i64) -> i64 {
+        self.now().saturating_sub(self.written_by(at))
+    }
+
     fn time(&self) -> u64 {
         self.times.back().copied().unwrap_or(0)
     }

@@ -275,6 +275,8 @@ fn allowance_error(node: &Node) -> Error {
 
 /// Returns how much this disk can take, if no other upload runs, and buckets and trashes delete all that they may.
 /// Reads no buckets if the spare space alone is enough for a value of `size` bytes.
+///
+/// The retention task's figure cannot replace this one: it says what can be granted now, and is renewed only by a pass.
 async fn disk_room_bytes(node: &Node, size: u64) -> Result<u64, Error> {
     let reading = node.disk.reading();
     let arriving_bytes = reading.arriving_bytes(node.blobs.inventory.arriving.stored().total_bytes);

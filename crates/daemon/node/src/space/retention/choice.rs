@@ -3,8 +3,8 @@
 //! deleted.
 //!
 //! The state keeps a *list* of each such bucket's values in write order (the age index). Deletion for age starts at
-//! its head, and eviction at its first file that no share protects (`shares`). Dates do not affect the order: a value with an earlier date than its predecessors was
-//! still written after them.
+//! its head, and eviction at its first file that no share protects (`shares`). Dates do not affect the order: a value
+//! with an earlier date than its predecessors was still written after them.
 //!
 //! Invariants:
 //! - no value is deleted before it has been kept as long as the rules say, whatever any clock said;
@@ -173,10 +173,8 @@ impl BucketCursor {
         let Some(keep_s) = bucket.rules.keep_s.filter(|_| clock.now() >= self.next_due_at) else {
             return Ok(None);
         };
-        let is_too_old = |value: &&AgeEntry| {
-            let age_s = clock.now().saturating_sub(clock.written_by(value.at));
-            u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s)
-        };
+        let is_too_old =
+            |value: &&AgeEntry| u64::try_from(clock.elapsed_s(value.at)).is_ok_and(|age_s| age_s >= keep_s);
 
         let page = self.list.read_oldest(state, DELETED_MAX)?;
         let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);

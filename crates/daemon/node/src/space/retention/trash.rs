@@ -88,7 +88,7 @@ impl TrashCursor {
         let mut has_advanced = false;
         for id in state::trash_ids_after(state, &trash.name, list, after, DELETED_MAX)? {
             let Some(entry) = state::trash_entry(state, &trash.name, id)? else { break };
-            let is_expired = trash.is_expired(&entry, rules, |since| elapsed_s(clock, since));
+            let is_expired = trash.is_expired(&entry, rules, |since| clock.elapsed_s(since));
             let is_passed = is_bounded && trash.has_evicted_past(&entry);
 
             if is_expired || is_passed && !is_spared(view, &entry, clock) {
@@ -112,10 +112,5 @@ pub fn is_spared(view: &StateView, entry: &TrashEntry, clock: &ExpiryClock) -> b
     view.camera_folders.iter().any(|folder| entry.key.starts_with(folder))
         && entry.departure.is_none()
         && view.buckets.iter().any(has_passed)
-        && elapsed_s(clock, entry.trashed_at()) < SPARED_S
-}
-
-/// Returns a lower bound of the seconds since this time on the expiry clock.
-fn elapsed_s(clock: &ExpiryClock, since: i64) -> i64 {
-    clock.now().saturating_sub(clock.written_by(since))
+        && clock.elapsed_s(entry.trashed_at()) < SPARED_S
 }

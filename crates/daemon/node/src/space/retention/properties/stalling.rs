@@ -125,7 +125,11 @@ impl Run {
 
         let least_spare = self.world.boards.iter().map(Board::spare).min().unwrap();
         if least_spare <= 0
-            || self.world.boards.iter().any(|board| board.files.sizes.len() != self.world.cluster.store.pictures.len())
+            || self
+                .world
+                .boards
+                .iter()
+                .any(|board| board.files.sizes.len() != self.world.cluster.store.pictures.len())
         {
             return Err(Violation::NeverRecovers);
         }
@@ -149,7 +153,11 @@ fn stop_and_resume(seed: u64) -> Result<(), Violation> {
     let needs_snapshot = random.below(2) == 0;
     run.world.boards[1].needs_snapshot = needs_snapshot;
     for _ in 0..=random.below(4) {
-        run.world.boards[1].leave_free(random.below(if needs_snapshot { LOW_MARK_BYTES } else { FLOOR_BYTES }));
+        run.world.boards[1].leave_free(random.below(if needs_snapshot {
+            LOW_MARK_BYTES
+        } else {
+            FLOOR_BYTES
+        }));
         let passes = 1 + random.below(30);
         let go_on = random.pick(&[Run::run_camera, Run::run_camera, Run::idle]);
         go_on(&mut run, passes);

@@ -49,7 +49,8 @@ enum Violation {
 impl Board {
     /// Returns a board without data, with a random card and a random amount of other files.
     fn blank(random: &mut Random) -> Board {
-        let mut board = Board { size_bytes: CARD_BYTES / 100 * random.pick(&CARD_PERCENT), ..Board::default() };
+        let mut board =
+            Board { size_bytes: CARD_BYTES / 100 * random.pick(&CARD_PERCENT), ..Board::default() };
         board.change_other_files(random);
         board
     }
@@ -105,7 +106,8 @@ impl Run {
         let size = FILE_MAX_BYTES - self.world.random.below(FILE_MAX_BYTES / 2);
 
         let accepts = |board: &Board| board.is_voting() && board.spare() > 0;
-        let has_quorum = self.world.boards.iter().filter(|board| accepts(board)).count() >= self.world.quorum();
+        let has_quorum =
+            self.world.boards.iter().filter(|board| accepts(board)).count() >= self.world.quorum();
         if !has_quorum || (bucket == "album" && self.allowance_bytes < size as i64) {
             return;
         }
@@ -221,7 +223,8 @@ impl Run {
 
         let is_evicting = self.world.picture_bytes() < picture_bytes || pass.has_failed;
         let mut running = self.world.boards.iter().filter(|board| !board.is_off);
-        if is_evicting && !running.any(|board| self.deserves_eviction(board, picture_bytes, pass.limit_bytes)) {
+        if is_evicting && !running.any(|board| self.deserves_eviction(board, picture_bytes, pass.limit_bytes))
+        {
             return Err(Violation::EvictedForUnfitDisk);
         }
         self.replicate();
@@ -290,7 +293,8 @@ impl Run {
 
         let lacks_much = |board: &Board| !board.is_off && board.missing.bytes > 2 * LOW_MARK_BYTES;
         // A disk that counts lacks files only while the others leave no quorum.
-        let mut left_out = (0..self.world.boards.len()).filter(|at| !self.counted.contains(&NodeId(*at as u64)));
+        let mut left_out =
+            (0..self.world.boards.len()).filter(|at| !self.counted.contains(&NodeId(*at as u64)));
         let Some(at) = left_out.find(|at| lacks_much(&self.world.boards[*at])) else { return Ok(()) };
         let findings = self.world.cluster.leader().disk.findings_to_wire();
         let unfit_disk = findings.unfit_disks.iter().find(|disk| disk.node_id == at as u64);
