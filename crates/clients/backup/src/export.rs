@@ -98,7 +98,8 @@ impl<'a> Exporter<'a> {
         let mut bytes = 0_u64;
         for file in &self.plan.manifest.files {
             for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
-                bytes = bytes.saturating_add(growth_bytes(self.path, &record.key, size_of(&record)));
+                let growth = growth_bytes(self.path, &record.key, size_of(&record), !self.overwrite);
+                bytes = bytes.saturating_add(growth);
             }
         }
         bytes

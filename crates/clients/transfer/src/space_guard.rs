@@ -78,11 +78,12 @@ impl SpaceGuard {
 }
 
 /// Returns how much space it takes to give `folder` a file of `size` bytes for `name`, a key without the folder's prefix.
-/// A file of that size counts as unchanged. Any other is replaced only once the new one is complete beside it.
-pub fn growth_bytes(folder: &Path, name: &[u8], size: u64) -> u64 {
+/// A file of that size counts as unchanged. Any other is replaced only once the new one is complete beside it, unless
+/// the job `keeps_existing` files.
+pub fn growth_bytes(folder: &Path, name: &[u8], size: u64, keeps_existing: bool) -> u64 {
     let Ok(LocalTarget::File(path)) = target_of(name) else { return 0 };
-    let is_there = folder.join(path).metadata().is_ok_and(|old| old.len() == size);
-    if is_there { 0 } else { size.div_ceil(BLOCK_BYTES).saturating_mul(BLOCK_BYTES) }
+    let stays = folder.join(path).metadata().is_ok_and(|old| keeps_existing || old.len() == size);
+    if stays { 0 } else { size.div_ceil(BLOCK_BYTES).saturating_mul(BLOCK_BYTES) }
 }
 
 #[cfg(test)]
@@ -129,13 +130,14 @@ mod tests {
     }
 
     #[test]
-    fn only_unchanged_files_take_no_space() {
+    fn only_unchanged_and_kept_files_take_no_space() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("old"), [0; 5_000]).unwrap();
-        let growth = |name: &str, size| growth_bytes(dir.path(), name.as_bytes(), size);
-        assert_eq!(
-            [growth("old", 5_000), growth("old", 9_000), growth("new", 1)],
-            [0, 3 * BLOCK_BYTES, BLOCK_BYTES]
-        );
+        let growths = |keeps_existing| {
+            [("old", 5_000), ("old", 9_000), ("new", 1)]
+                .map(|(name, size)| growth_bytes(dir.path(), name.as_bytes(), size, keeps_existing))
+        };
+        assert_eq!(growths(false), [0, 3 * BLOCK_BYTES, BLOCK_BYTES]);
+        assert_eq!(growths(true), [0, 0, BLOCK_BYTES]);
     }
 }

@@ -129,3 +129,38 @@ impl StateFacts {
         self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use replica::{
+        Key, Metadata, Operation, Value, WallTime,
+        state::{BucketChange, BucketRules},
+    };
+    use store::fixture::Fixture;
+
+    use super::*;
+
+    #[test]
+    fn a_file_that_eviction_has_skipped_is_not_the_oldest() {
+        let now = WallTime { ms: 1, is_certain: true };
+        let rules = BucketRules { max_bytes: None, when_full: WhenFull::DeleteOldest, keep_s: Some(86_400) };
+        let changes = [
+            BucketChange::SetRules { name: "cams".into(), rules, now },
+            BucketChange::ListOlder { name: "cams".into() },
+        ];
+        let stores = ["cams/door/1", "cams/garden/2", "cams/garden/3"].map(|key| Operation::Store {
+            key: Key::new(key).unwrap(),
+            value: Value::Inline(vec![0]),
+            condition: replica::Condition::Always,
+            metadata: Metadata::written(now),
+            in_bucket: true,
+        });
+        let fixture = Fixture::applying(changes.map(Operation::Bucket).into_iter().chain(stores));
+
+        let oldest = |known| StateFacts::read(fixture.state(), known).unwrap().oldest_revisions();
+        let nothing_known = BTreeMap::new();
+        let before = oldest(&nothing_known);
+        fixture.evict("cams/garden/2");
+        assert_eq!(oldest(&before)["cams"], before["cams"] + 2);
+    }
+}

@@ -37,7 +37,7 @@ impl Fixture {
     }
 
     /// Creates a state with the bucket `cams`, and applies the operations to it.
-    pub(crate) fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
+    pub fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
         let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
         let principal = Principal::Caller(Caller { remote: None, proven: ProvenIdentity::Open });
         let fixture = Fixture { state: MemState::new(), principal };
@@ -61,6 +61,15 @@ impl Fixture {
         state::apply(&self.state, &entries).expect("memory does not fail");
     }
 
+    /// Evicts a file of `cams`, as a leader does that skips the files before it.
+    pub fn evict(&self, key: &str) {
+        let files = state::age_entries(&self.state, "cams", 0, usize::MAX).expect("memory does not fail");
+        let revisions =
+            files.iter().filter(|file| file.key == key.as_bytes()).map(|file| file.revision).collect();
+        let retire = Operation::Bucket(BucketChange::Retire { name: "cams".into(), revisions });
+        self.apply([Operation::Level(replica::LEVEL), retire]);
+    }
+
     /// Classifies the pictures and videos that an operation stores, as the node that receives it would.
     fn classify_media(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
         let (Operation::Copy { from, key, metadata, .. } | Operation::Move { from, key, metadata, .. }) =
@@ -78,6 +87,10 @@ impl Fixture {
     /// Replaces the principal with an access key.
     pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {
         Fixture { principal: Principal::Key(access_key(role, prefix)), ..self }
+    }
+
+    pub fn state(&self) -> &MemState {
+        &self.state
     }
 
     pub fn view(&self) -> View<'_> {

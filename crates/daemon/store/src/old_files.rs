@@ -207,6 +207,21 @@ mod tests {
     }
 
     #[test]
+    fn a_file_that_eviction_has_skipped_lets_no_old_file_in() {
+        let stored = [100, 10, 5].map(|days| metadata(days_ago(days), true, None));
+        let bucket = bucket(AccessRole::Write, WhenFull::DeleteOldest, &stored);
+        let refuses = |age_days| {
+            let file = file("cams/garden/a", Some(FILE_BYTES), age_days);
+            file.would_evict_newer(bucket.view(), true, NOW).unwrap()
+        };
+        assert!(!refuses(10));
+
+        bucket.evict("cams/door/1");
+        assert!(refuses(10));
+        assert!(!refuses(4));
+    }
+
+    #[test]
     fn a_camera_whose_clock_is_behind_is_not_stopped() {
         let refuses = |role, oldest_stated_days, stated_days, lag_days: u64| {
             let oldest = metadata(days_ago(10), true, Some(days_ago(oldest_stated_days)));

@@ -3,8 +3,8 @@
 use std::process::Output;
 use std::time::Duration;
 
-use e2e::web::Endpoint;
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually};
+use e2e::web::{Endpoint, Program};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below};
 use tokio::task::JoinSet;
 
 const MB: u64 = 1_000_000;
@@ -44,6 +44,21 @@ impl Board {
         Board { http: cluster.endpoints(&key).remove(0), cluster, card }
     }
 
+    /// Starts a board whose card has these pictures and 40 MB to spare, and evicts when it is full.
+    async fn with_pictures(test: &str, parent: &tempfile::TempDir, pictures: u64) -> Board {
+        let mut board = Board::start(test, parent).await;
+        for number in 0..pictures {
+            board.store_picture(number).await;
+        }
+
+        // A restart makes the node forget the upload rate, for which it would otherwise evict early.
+        board.cluster.nodes[0].kill();
+        board.cluster.start();
+        board.cluster.settled().await;
+        board.evict_with(40 * MB).await;
+        board
+    }
+
     async fn store_picture(&self, number: u64) {
         let picture = Noise::new(number, MB).into_bytes();
         self.http.put(&format!("cams/{number:04}.jpg"), picture).await.unwrap().expect("200");
@@ -58,6 +73,13 @@ impl Board {
         self.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
         let allowance = async || self.cluster.leader_status().await.allowance_bytes;
         eventually(LIMIT_S, "the rule is in force", allowance, Option::is_some).await;
+    }
+
+    /// Returns the size of the database's tables.
+    fn table_bytes(&self) -> u64 {
+        let files = files_below(&self.card.path().join("data"));
+        let tables = files.iter().filter(|(path, _)| path.extension().is_some_and(|end| end == "sst"));
+        tables.map(|(_, meta)| meta.len()).sum()
     }
 
     fn pictures(&self) -> usize {
@@ -83,6 +105,7 @@ async fn trash_of_small_values_refuses_no_picture() {
         });
     }
     sensors.join_all().await;
+    let full_bytes = board.table_bytes();
 
     for number in 0..40 {
         board.store_picture(number).await;
@@ -94,22 +117,19 @@ async fn trash_of_small_values_refuses_no_picture() {
         board.store_picture(number).await;
     }
     assert!(board.pictures() < 100, "the card has never been full");
+
+    board.cluster.cli(&["bucket", "set", "sensors", "--trash", "off", "--yes"], 0);
+    let table_bytes = async || board.table_bytes();
+    eventually(LIMIT_S, "the entries' space comes back", table_bytes, |bytes| *bytes < full_bytes / 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn copies_to_the_boards_own_card_are_refused_unless_they_are_small() {
     let dir = tempfile::tempdir().unwrap();
-    let mut board = Board::start("own-card", &dir).await;
-    for number in 0..80 {
-        board.store_picture(number).await;
-    }
-    // A restart makes the node forget the upload rate, for which it would otherwise evict early.
-    board.cluster.nodes[0].kill();
-    board.cluster.start();
-    board.cluster.settled().await;
-    board.evict_with(40 * MB).await;
+    let board = Board::with_pictures("own-card", &dir, 80).await;
 
+    let assert_done = |output: Output| assert!(output.status.success(), "{output:?}");
     let run = |args: &[&str]| board.cluster.nodes[0].local_cli(args);
     let assert_refused = |output: Output| {
         let text = String::from_utf8_lossy(&output.stderr);
@@ -118,10 +138,46 @@ async fn copies_to_the_boards_own_card_are_refused_unless_they_are_small() {
     let [on_card, on_usb] =
         [board.card.path(), dir.path()].map(|disk| disk.join("saved").display().to_string());
 
-    assert!(run(&["backup", &on_usb]).status.success());
+    assert_done(run(&["backup", &on_usb]));
     assert_refused(run(&["download", "cams/", &on_card]));
     assert_refused(run(&["restore", &on_usb, "--to", &on_card]));
     assert_refused(run(&["backup", &format!("{on_card}-backup")]));
-    assert!(run(&["download", "--prefix", "cams/000", &on_card]).status.success());
+    assert_done(run(&["download", "--prefix", "cams/000", &on_card]));
+
+    // Files that are kept take no new space.
+    (10..80).for_each(|number| std::fs::write(format!("{on_card}/{number:04}.jpg"), "edited").unwrap());
+    assert_eq!(run(&["download", "--no-clobber", "cams/", &on_card]).status.code(), Some(1));
     assert_eq!(board.pictures(), 80);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn mirror_to_the_boards_own_card_waits_for_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let board = Board::with_pictures("own-card-mirror", &dir, 50).await;
+    let folder = board.card.path().join("mirror");
+    std::fs::create_dir(&folder).unwrap();
+
+    let home = board.cluster.path();
+    let socket = board.card.path().join("data/control.sock");
+    let cli = Program::cli(&board.cluster, home)
+        .with("PATH", &Program::find("rclone", home).folder())
+        .with("RUNTIME_DIRECTORY", home.to_str().unwrap())
+        .with("RUSTY_KV_SOCKET", socket.to_str().unwrap());
+    let _mirror = cli.start(&["mirror", "cams", "--to", folder.to_str().unwrap(), "--name", "here"]);
+
+    let alerts = async || String::from_utf8(board.cluster.command(&["alerts"]).stdout).unwrap();
+    let copies = async || {
+        files_below(&folder)
+            .iter()
+            .filter(|(path, _)| path.extension().is_some_and(|end| end == "jpg"))
+            .count()
+    };
+    eventually(LIMIT_S, "the alert is raised", alerts, |alerts| alerts.contains("another disk")).await;
+    assert_eq!(copies().await, 0);
+
+    std::fs::remove_file(board.card.path().join("system")).unwrap();
+    eventually(LIMIT_S, "all pictures are copied", copies, |copies| *copies == 50).await;
+    eventually(LIMIT_S, "the alert ends", alerts, |alerts| !alerts.contains("mirror-broken")).await;
+    assert_eq!(board.pictures(), 50);
 }

@@ -90,6 +90,17 @@ impl ReadSource {
         }
     }
 
+    /// Returns the size of a key's value; `None` if the key is absent.
+    pub async fn size_of(&self, key: &[u8]) -> Result<Option<u64>, Error> {
+        let first_items = match self {
+            ReadSource::Cluster(client) => {
+                client.list(key, b"", Some(1)).next_page().await?.unwrap_or_default()
+            }
+            ReadSource::Board(snapshot) => snapshot.items(key, &Bytes::new()).await?,
+        };
+        Ok(first_items.first().filter(|item| item.key == key).map(|item| item.meta.size))
+    }
+
     /// Like `download`, but with a progress bar of its own.
     pub async fn fetch(
         &self,

@@ -231,7 +231,7 @@ async fn download_prefix(
     let key_folder = &prefix[..prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
     mounts::check_listed(folder)?;
     if let Some(guard) = source.space_guard(folder).await {
-        guard.check_job(new_bytes(source.list(prefix), key_folder, folder).await?)?;
+        guard.check_job(new_bytes(source.list(prefix), key_folder, folder, keeps_existing).await?)?;
     }
     let is_new_folder = !folder.exists();
 
@@ -271,9 +271,7 @@ async fn check_space_for_file(source: &ReadSource, key: &[u8], file: &Path) -> R
         return Ok(());
     }
 
-    // If the key cannot be listed, the download itself says why.
-    let page = source.list(key).next_page().await.ok().flatten().unwrap_or_default();
-    let size = page.first().filter(|item| item.key == key).map_or(0, |item| item.meta.size);
+    let size = source.size_of(key).await?.unwrap_or(0);
     if size < SMALL_JOB_BYTES {
         return Ok(());
     }
@@ -281,11 +279,17 @@ async fn check_space_for_file(source: &ReadSource, key: &[u8], file: &Path) -> R
 }
 
 /// Returns how much `folder` grows by the keys of `listing`, whose paths leave out `key_folder`.
-async fn new_bytes(mut listing: KeyListing, key_folder: &[u8], folder: &Path) -> Result<u64, Error> {
+async fn new_bytes(
+    mut listing: KeyListing,
+    key_folder: &[u8],
+    folder: &Path,
+    keeps_existing: bool,
+) -> Result<u64, Error> {
     let mut bytes = 0_u64;
     while let Some(page) = listing.next_page().await? {
-        let growths =
-            page.iter().map(|item| growth_bytes(folder, &item.key[key_folder.len()..], item.meta.size));
+        let growths = page
+            .iter()
+            .map(|item| growth_bytes(folder, &item.key[key_folder.len()..], item.meta.size, keeps_existing));
         bytes = growths.fold(bytes, u64::saturating_add);
     }
     Ok(bytes)

@@ -2,10 +2,10 @@
 
 use std::{path::Path, time::Duration};
 
-use client::{Error, Kind};
-use proto::v1::{Mirror, Revisions};
+use client::Error;
+use proto::v1::Revisions;
 use tokio::time::sleep;
-use transfer::space_guard::{SpaceGuard, growth_bytes};
+use transfer::space_guard::growth_bytes;
 
 use super::{
     audit::{Audit, board_name},
@@ -22,41 +22,34 @@ impl Audit<'_> {
     /// `mirror-broken`.
     pub async fn require_space(&self) -> Result<(), Error> {
         let Some(folder) = self.remote.local_folder() else { return Ok(()) };
-        let guard = guard_for(folder, async || Some(self.client.clone())).await;
         let Some(stored) = record::fetch(self.client, &self.settings.name).await? else { return Ok(()) };
 
-        let verdict = match guard {
-            Some(guard) => self.check_unsent(&guard, folder, &stored).await,
-            None => Ok(()),
-        };
-        if verdict.as_ref().is_err_and(|error| !is_refusal(error)) {
-            return verdict;
-        }
+        let refusal = self.space_refusal(folder).await?;
         record::update(self.client, &stored, None, |proof| {
-            record_space(proof, &board_name(), verdict.is_ok())
+            record_space(proof, &board_name(), refusal.is_none())
         })
         .await?;
-        verdict
+        refusal.map_or(Ok(()), Err)
     }
 
     /// Completes with the guard's refusal once the copy no longer fits. Other errors are left to the worker.
     pub async fn space_runs_out(&self) -> Error {
         loop {
             sleep(CHECK_PERIOD).await;
-            let Some(folder) = self.remote.local_folder() else { continue };
-            if let Some(guard) = guard_for(folder, async || Some(self.client.clone())).await
-                && let Ok(stored) = self.stored().await
-                && let Err(error) = self.check_unsent(&guard, folder, &stored).await
-                && is_refusal(&error)
+            if let Some(folder) = self.remote.local_folder()
+                && let Ok(Some(refusal)) = self.space_refusal(folder).await
             {
-                return error;
+                return refusal;
             }
         }
     }
 
-    /// Sums up the files that the mirror has yet to send, until the guard refuses them.
-    async fn check_unsent(&self, guard: &SpaceGuard, folder: &Path, stored: &Mirror) -> Result<(), Error> {
-        let position = stored.position.clone().unwrap_or_default();
+    /// Sums up the files that the mirror has yet to send, and returns the guard's refusal as soon as they do not fit.
+    async fn space_refusal(&self, folder: &Path) -> Result<Option<Error>, Error> {
+        let Some(guard) = guard_for(folder, async || Some(self.client.clone())).await else {
+            return Ok(None);
+        };
+        let position = self.stored().await?.position.unwrap_or_default();
         let new_files = Revisions { after: position.head, through: u64::MAX };
 
         let mut bytes = 0_u64;
@@ -65,17 +58,14 @@ impl Audit<'_> {
                 let page = self.written_files(range).await?;
                 for file in &page.files {
                     let name = file.key.strip_prefix(&self.settings.prefix[..]).unwrap_or(&file.key);
-                    bytes = bytes.saturating_add(growth_bytes(folder, name, file.size));
+                    bytes = bytes.saturating_add(growth_bytes(folder, name, file.size, false));
                 }
-                guard.check_endless_job(bytes)?;
+                if let Err(refusal) = guard.check_endless_job(bytes) {
+                    return Ok(Some(refusal));
+                }
                 range.through = page.revisions.map_or(0, |listed| listed.after).min(range.through - 1);
             }
         }
-        Ok(())
+        Ok(None)
     }
-}
-
-/// Returns whether an error of `check_unsent` is from the guard, and not from the cluster.
-fn is_refusal(error: &Error) -> bool {
-    error.kind == Kind::File
 }
