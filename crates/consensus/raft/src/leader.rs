@@ -52,7 +52,7 @@ impl Node {
     /// Reports a new connection to a peer. Messages on the old one may be lost, so no entries are sent until
     /// it is known where to continue.
     pub fn reconnected(&mut self, id: NodeId) {
-        self.unanswered.remove(&id);
+        self.record_acceptance(id);
         if let Role::Leader(leader) = &mut self.role
             && let Some(peer) = leader.peers.get_mut(&id)
         {

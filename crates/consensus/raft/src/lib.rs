@@ -144,7 +144,7 @@ mod snapshots;
 mod terms;
 mod transfer;
 
-pub use abstention::DISOWNED_S;
+pub use abstention::{DISOWNED_S, REFUSED_DELAY_S};
 pub use config::Config;
 pub use entry::{Batch, Entry, HardState, Install, Payload};
 pub use id::{Index, LogId, NodeId, ReadId, Seq, Term};

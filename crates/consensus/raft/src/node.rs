@@ -9,6 +9,7 @@ use std::{
 use crate::{
     Batch, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output,
     Payload, ReadDone, ReadId, Refusal, Report, RoleName, Seq, StateHash, Term, Terms,
+    abstention::Refusals,
     durable::Durable,
     log::Log,
     message::Append,
@@ -65,6 +66,7 @@ pub struct Node {
     pub(crate) disowned_until: u64,
     /// The voters whose first answer since the start is awaited.
     pub(crate) unanswered: BTreeSet<NodeId>,
+    pub(crate) refusals: Refusals,
     pub(crate) rng: Rng,
 
     /// The counter of the latest `ReadId`.
@@ -180,6 +182,7 @@ impl Node {
             vote_seq: None,
             disowned_until: 0,
             unanswered: BTreeSet::new(),
+            refusals: Refusals::default(),
             read_counter: 0,
             pending: Batch::default(),
             next_seq: Seq(1),
@@ -193,6 +196,7 @@ impl Node {
     /// Advances the clock by one tick.
     pub fn tick(&mut self) {
         self.now += 1;
+        self.expire_refusals();
         match &mut self.role {
             Role::Leader(_) => self.tick_leader(),
             Role::Follower(follower) => {

@@ -170,6 +170,14 @@ pub enum Bug {
     PromiseNotDurable,
     /// A node that runs on an old copy of its data is not refused.
     OldCopyVotes,
+    /// A member retires when a single peer refuses it as an old copy.
+    OneRefusalRetires,
+    /// A member that is refused as an old copy votes at once.
+    RefusedVotes,
+    /// A refused member votes at once with a voter that has only just come up.
+    DelayNotRenewed,
+    /// A refused member abstains for as long as it is refused.
+    EachRefusalDelays,
     /// Other nodes learn of a start that is not on the disk.
     StartNotDurable,
     /// A member votes although a voter says that it was removed.

@@ -4,6 +4,8 @@
 pub mod details;
 pub mod failover;
 #[doc(hidden)]
+pub mod old_copies;
+#[doc(hidden)]
 pub mod pinned_messages;
 pub mod settings;
 

@@ -64,13 +64,43 @@ async fn restored_image_does_not_vote() {
     restore_image(restored, &image);
     restored.start();
     lagging.start();
-    assert_eq!(restored.wait_for_end(LIMIT_S).code(), Some(1));
-    until_it_says(lagging, "alerts", "is an old copy").await;
+    until_it_says(lagging, "alerts", "stop the nodes of the other").await;
 
     holder.start();
     assert!(succeed(lagging, &["get", "picture"]).await.contains("acknowledged"));
+    assert_eq!(restored.wait_for_end(LIMIT_S).code(), Some(1));
+    until_it_says(lagging, "alerts", "is an old copy, such as a restored image, so").await;
     restored.start();
     restored.logged("it is an old copy", LIMIT_S).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn board_that_returns_after_the_others_were_restored_stops_nobody() {
+    let mut cluster = Cluster::closed_of_three("past-return").await;
+    succeed(&cluster.nodes[0], &["set", "picture", "old"]).await;
+    cluster.converged().await;
+    let images = [0, 1].map(|board| cluster.path().join(format!("image{board}")));
+    cluster.nodes.iter_mut().for_each(|node| _ = node.stop(Signal::TERM));
+    cluster.nodes.iter().zip(&images).for_each(|(node, image)| copy_dir(node.data_dir(), image));
+
+    cluster.start();
+    succeed(&cluster.nodes[2], &["wait", "--healthy"]).await;
+    succeed(&cluster.nodes[2], &["set", "picture", "only on the third"]).await;
+    cluster.nodes[2].stop(Signal::TERM);
+    cluster.nodes.iter_mut().zip(&images).for_each(|(node, image)| restore_image(node, image));
+
+    let [first, second, returning] = &mut cluster.nodes[..] else { unreachable!() };
+    first.start();
+    second.start();
+    succeed(first, &["set", "picture", "after the restore"]).await;
+    returning.start();
+
+    until_it_says(first, "alerts", "member replace").await;
+    until_it_says(first, "alerts", &format!("the cards of {} (newest write: 20", returning.name)).await;
+    until_it_says(first, "status", "can lose 0").await;
+    assert!(!first.local_cli(&["can-stop"]).status.success());
+    assert!(succeed(second, &["get", "picture"]).await.contains("after the restore"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,15 +117,17 @@ async fn images_of_all_boards_lead_to_a_recovery_on_the_newest() {
 
     cluster.start();
     let (newest, older) = cluster.nodes.split_last_mut().unwrap();
-    for node in older.iter_mut() {
-        assert_eq!(node.wait_for_end(LIMIT_S).code(), Some(1));
-        node.start();
-    }
+    // Only the oldest image is refused by both others.
+    assert_eq!(older[0].wait_for_end(LIMIT_S).code(), Some(1));
+    until_it_says(newest, "alerts", "stop the nodes of the other").await;
+    older[1].stop(Signal::TERM);
     newest.stop(Signal::TERM);
     recover(newest, &name);
+
+    older.iter_mut().for_each(Node::start);
     let token = token_in(&succeed(newest, &["token", "new"]).await);
     for node in older.iter() {
-        succeed(node, &["--addr", &newest.address(), "cluster", "join", &token]).await;
+        succeed(node, &["--addr", &newest.address(), "cluster", "join", &token, "--yes", &name]).await;
         assert!(succeed(node, &["get", "picture"]).await.contains("acknowledged"));
     }
 }

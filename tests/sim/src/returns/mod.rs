@@ -4,6 +4,7 @@
 //! has streams that are opened and refused, with the shipped Raft core and [`storage::Witness`]. In exchange, its
 //! syncs take no time, and it has no state machine.
 
+mod copies;
 mod scenarios;
 mod world;
 

@@ -19,6 +19,7 @@ mod links;
 mod lost;
 mod member;
 mod members;
+mod old_copies;
 mod pending;
 mod stopping;
 #[cfg(test)]

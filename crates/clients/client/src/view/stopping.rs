@@ -6,7 +6,7 @@
 //! - A leader answers. Every other voter answers, has been heard by the leader recently, is not suspect,
 //!   raises no alarm, has free disk space, has a disk that finishes its writes, and holds nearly all
 //!   committed entries.
-//! - The other voters reach each other.
+//! - The other voters reach each other, and no other boards take each other for old copies.
 //! - All of them know the same membership, and no membership change is in progress or waits for a learner.
 //! - The other voters form a quorum: among both the old and the new voters, if these are being changed.
 //!
@@ -24,7 +24,7 @@ use rules::floor;
 
 use crate::view::links::broken_links;
 use crate::view::verdict::{halves, quorum};
-use crate::view::{ClusterView, MemberView, Standing, features};
+use crate::view::{ClusterView, MemberView, Standing, features, old_copies};
 
 impl ClusterView {
     /// Returns the reasons not to stop this node now, as sentences for the user; empty if it may be stopped.
@@ -58,6 +58,8 @@ impl ClusterView {
         }));
         let links = broken_links(&self.members, leader).into_iter();
         why.extend(links.filter(|link| !link.node_ids.contains(&node_id)).map(|link| link.text));
+        let disputes = old_copies::disputes(&self.members).into_iter();
+        why.extend(disputes.filter(|(odd, _)| *odd != node_id).map(|(_, text)| text));
 
         for half in halves(&self.members) {
             let remaining = half.iter().filter(|voter| voter.node_id != node_id).count();

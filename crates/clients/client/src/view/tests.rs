@@ -428,3 +428,20 @@ fn nobody_answers() {
     assert!(matches!(view.verdict, Verdict::Unavailable { .. }));
     assert_eq!((view.id, view.members.len()), (None, 0));
 }
+
+#[test]
+fn a_refusal_as_an_old_copy_leaves_no_voter_to_spare_even_a_learners() {
+    for is_learner in [false, true] {
+        let mut statuses = Vec::from_iter((1..=4).map(|n| node(n, 4, 1)));
+        statuses.iter_mut().for_each(|status| status.members[3].voter = !is_learner);
+        statuses[3].members[1].old_copy = true;
+        statuses[3].members[2].old_copy = true;
+
+        let view = ClusterView::of(&survey(statuses));
+        let why = vec![
+            "the cards of pi4 and of pi2, pi3 do not belong together: one side is an old copy".to_owned(),
+        ];
+        assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: why.clone() });
+        assert_eq!([view.why_not_stop(1), view.why_not_stop(4)], [why, Vec::new()]);
+    }
+}

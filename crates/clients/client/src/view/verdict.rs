@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use rules::health::{Condition, Effect};
 
 use crate::view::links::broken_links;
-use crate::view::{MemberView, Standing, features};
+use crate::view::{MemberView, Standing, features, old_copies};
 
 /// The state of the whole cluster. `can_lose` is how many more voters may fail without the loss of the
 /// quorum, and `why` has the reasons as sentences for the user.
@@ -47,6 +47,12 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     let halves = halves(members);
     let mut faults = own_faults(members, &voters);
     faults.extend(floor_faults(members, leader));
+    // Until the owner has chosen a side, no voter can be relied on.
+    faults.extend(old_copies::disputes(members).into_iter().map(|(_, text)| HealthFault {
+        condition: Condition::MemberSuspect,
+        node_ids: voters.iter().map(|voter| voter.node_id).collect(),
+        text,
+    }));
 
     // To serve, the cluster needs a leader, and a quorum of voters that are present and can write.
     let Some(leader) = leader else {

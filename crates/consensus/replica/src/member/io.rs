@@ -25,10 +25,10 @@ pub enum SuspectReason {
     #[error("the disk has lost entries up to {durable}, which an earlier run of this node had acknowledged")]
     Forgot { durable: Index },
     #[error(
-        "the disk has lost entries: it is an old copy, such as a restored image, because node {witness} has seen \
+        "the disk has lost entries: it is an old copy, such as a restored image, because most voters have seen \
          a start that it lacks"
     )]
-    OldCopy { witness: NodeId },
+    OldCopy,
     #[error("at entry {index} the state of this node differs from what a majority of the voters has")]
     StateDiffers { index: Index },
 }
@@ -51,9 +51,9 @@ pub enum Input {
     Message(Envelope),
     /// There is a new connection to this peer.
     Connected(NodeId),
-    /// This peer has refused a connection, because this node runs on an old copy of its data.
+    /// This peer has refused a connection, because it takes this node for an old copy of its data.
     RefusedAsOldCopy(NodeId),
-    /// The first input in a closed cluster; see [`raft::Node::await_answers`].
+    /// The first input after a start; see [`raft::Node::await_answers`].
     AwaitAnswers,
     /// This peer has proven its id, and says that this node was removed.
     Disowned(NodeId),

@@ -224,9 +224,11 @@ impl Replica {
             Input::Tick => self.tick(),
             Input::Message(envelope) => self.node.receive(envelope),
             Input::Connected(peer) => self.node.reconnected(peer),
-            // A copy from before that peer joined may have gone on as a cluster of its own.
-            Input::RefusedAsOldCopy(witness) if !self.node.membership().contains(witness) => {}
-            Input::RefusedAsOldCopy(witness) => self.suspect = Some(SuspectReason::OldCopy { witness }),
+            Input::RefusedAsOldCopy(by) => {
+                if self.node.refused(by) {
+                    self.suspect = Some(SuspectReason::OldCopy);
+                }
+            }
             Input::AwaitAnswers => self.node.await_answers(),
             Input::Disowned(by) => self.node.disowned(by),
             Input::Persisted(seq) => self.node.persisted(seq),

@@ -20,6 +20,7 @@ use storage::FLOOR_DIVISOR;
 
 use super::{
     full_disks::stalled_voter,
+    old_copies,
     verdicts::{AlertCheck, AlertSubject, Verdicts},
 };
 use crate::facts::{ClusterFacts, is_plausible};
@@ -76,14 +77,14 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
 }
 
 /// Returns each responding board's entry for the member `id`, together with that board's status.
-fn views(facts: &ClusterFacts, id: NodeId) -> impl Iterator<Item = (&StatusResponse, &Member)> {
+pub(super) fn views(facts: &ClusterFacts, id: NodeId) -> impl Iterator<Item = (&StatusResponse, &Member)> {
     facts.statuses.values().filter_map(move |status| {
         Some((status, status.members.iter().find(|member| member.node_id == id.0)?))
     })
 }
 
 /// Returns the member's name, or its id if no responding board knows the name.
-fn board_name(facts: &ClusterFacts, id: NodeId) -> String {
+pub(super) fn board_name(facts: &ClusterFacts, id: NodeId) -> String {
     let name = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
     name.cloned().unwrap_or_else(|| id.to_string())
 }
@@ -123,12 +124,11 @@ fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
     Liveness::Down { since_ms }
 }
 
-/// Checks whether the leader has found that the member lost acknowledged entries.
+/// Checks whether the member's card does not belong to the others, or the leader has found that it lost acknowledged
+/// entries.
 fn suspect(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
-    if views(facts, id).any(|(_, member)| member.old_copy) {
-        return AlertCheck::holds(format!(
-            "the card of {name} is an old copy, such as a restored image, so the board no longer counts"
-        ));
+    if let Some(finding) = old_copies::finding(facts, id, name) {
+        return AlertCheck::holds(finding);
     }
 
     match &facts.suspects {

@@ -11,6 +11,7 @@ mod clones;
 mod cluster;
 mod data;
 mod full_disks;
+mod old_copies;
 mod overview;
 mod refusals;
 mod split;

@@ -4,7 +4,7 @@
 use raft::NodeId;
 use rules::health::Condition;
 
-use super::full_disks::special_advice;
+use super::{full_disks::special_advice, old_copies};
 use crate::{
     advice::advice,
     facts::ClusterFacts,
@@ -102,6 +102,7 @@ impl<'a> Verdicts<'a> {
                 let node = subject.node;
                 let special = node.and_then(|id| {
                     upgrade_advice(self.facts, condition, id)
+                        .or_else(|| old_copies::advice(self.facts, condition, id))
                         .or_else(|| special_advice(self.facts, condition, id))
                 });
                 let advice = special.unwrap_or_else(|| advice(condition, node));

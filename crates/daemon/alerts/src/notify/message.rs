@@ -122,7 +122,7 @@ pub fn payload(
 }
 
 /// Formats a wall time for people. Returns `None` if it is out of range, or from a clock that was never set.
-fn readable_time(ms: u64) -> Option<String> {
+pub fn readable_time(ms: u64) -> Option<String> {
     if !is_plausible(ms) {
         return None;
     }

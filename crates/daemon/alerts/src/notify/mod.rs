@@ -38,6 +38,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+pub(crate) use self::message::readable_time;
 use self::worker::NotifyRound;
 pub use self::{chat::format_for, http::DeliveryError, response::ErrorResponse};
 use crate::Monitor;

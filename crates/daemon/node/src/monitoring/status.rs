@@ -173,6 +173,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         untold_receivers: node.alerts.untold_receivers(Instant::now()),
         cloned_card: node.book.clones.proven(Instant::now()).pop(),
         split_boards: node.book.split.proven(Instant::now()),
+        newest_write_ms: *node.starts.newest_write_ms.lock().unwrap(),
         space: Some(wire::SpaceFindings {
             data_disk: crate::space::retention::data_disk(node),
             ..node.disk.findings_to_wire()

@@ -42,8 +42,8 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The pause before a peer below the floor is asked for its version again.
-const TOO_OLD_PAUSE: Duration = Duration::from_secs(1);
+/// Replaces `RETRY_PAUSE` after a failure that will last.
+const LASTING_PAUSE: Duration = Duration::from_secs(1);
 /// The time limit for the round trip that opens a stream on a new connection.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A stream is closed if frames wait for it and it carries nothing for this long.
@@ -99,8 +99,8 @@ struct Stream {
 
 /// Why a stream did not open, or has ended.
 enum StreamError {
-    /// The peer is below the floor. Holds the message for the user.
-    TooOld(String),
+    /// The peer is below the floor, or takes this node for an old copy. Holds the message for the user.
+    Lasting(String),
     Broken(String),
 }
 
@@ -117,21 +117,22 @@ impl Link {
         let mut changes = self.node.book.changes();
         let mut is_up = false;
         let mut dials = Dials::default();
-        let mut logged_too_old = None;
+        let mut logged_failure = None;
         while !outbound.is_closed() {
             let addresses = self.node.book.addresses_of(self.peer);
+            let mut pause = RETRY_PAUSE;
             for address in &addresses {
                 if let Some((mut address, connection)) = dials.advance(&self.node, address).await {
                     let stream =
                         self.run_stream(&mut address, connection, &mut dials, &mut outbound, &mut is_up);
                     match stream.await {
                         Ok(()) => return,
-                        Err(StreamError::TooOld(message)) => {
-                            if logged_too_old.as_ref() != Some(&message) {
+                        Err(StreamError::Lasting(message)) => {
+                            if logged_failure.as_ref() != Some(&message) {
                                 log::warn!(peer:% = self.peer, address:%; "{message}");
-                                logged_too_old = Some(message);
+                                logged_failure = Some(message);
                             }
-                            sleep(TOO_OLD_PAUSE).await;
+                            pause = LASTING_PAUSE;
                         }
                         // The address is not marked as asked, so that `locate` soon finds out which node listens
                         // there now. It may be the same board under a new id.
@@ -151,7 +152,7 @@ impl Link {
             }
 
             tokio::select! {
-                () = sleep(RETRY_PAUSE) => {}
+                () = sleep(pause) => {}
                 _ = changes.changed() => {}
             }
             while outbound.try_recv().is_ok() {}
@@ -239,10 +240,8 @@ impl Link {
                 return Err(StreamError::from("another node answers there now"));
             }
 
-            let answer = client.converse(ReceiverStream::new(stream)).await.map_err(|refusal| {
-                self.record_refusal(&refusal, proven_id.is_some());
-                StreamError::from(refusal.message())
-            })?;
+            let answer = client.converse(ReceiverStream::new(stream)).await;
+            let answer = answer.map_err(|refusal| self.record_refusal(&refusal, proven_id.is_some()))?;
             let mut welcomes = answer.into_inner();
             let welcome = welcomes.message().await.map_err(|status| StreamError::from(status.message()))?;
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
@@ -258,7 +257,7 @@ impl Link {
             if is_other_node {
                 Err("another node answers there now".into())
             } else if let Some(message) = too_old {
-                Err(StreamError::TooOld(message))
+                Err(StreamError::Lasting(message))
             } else {
                 self.node.book.record_stream(self.peer, boot);
                 let _guard = self.node.book.streams.open(self.peer, level);
@@ -269,16 +268,24 @@ impl Link {
         .map_err(|_| "no welcome in time")?
     }
 
-    /// Passes on what the peer's refusal of a stream says about this node. `is_proven` is false in an open
-    /// cluster, where anybody could claim that this node was removed.
-    fn record_refusal(&self, refusal: &tonic::Status, is_proven: bool) {
+    /// Passes on what the peer's refusal of a stream says about this node, and returns it as an error. `is_proven` is
+    /// false in an open cluster, where anybody could claim that this node was removed.
+    fn record_refusal(&self, refusal: &tonic::Status, is_proven: bool) -> StreamError {
         match details::read(refusal.details()).map(|detail| detail.reason()) {
-            Some(Reason::OldCopy) => self.inbox.complete([Input::RefusedAsOldCopy(self.peer)]),
+            // If another stream is up, this refusal comes from a copy of the peer.
+            Some(Reason::OldCopy) if !self.node.book.is_reached(self.peer) => {
+                self.inbox.complete([Input::RefusedAsOldCopy(self.peer)]);
+                self.node.starts.refused.notify_one();
+                let message =
+                    "a peer refuses this node, because one of the two runs on an old copy of its data";
+                return StreamError::Lasting(message.into());
+            }
             Some(Reason::Removed) if is_proven => self.node.record_removal_claim(self.peer, false),
             // Only a recovery moves a node to another cluster, and it removes all other members.
             Some(Reason::OtherCluster) if is_proven => self.node.record_removal_claim(self.peer, true),
             _ => {}
         }
+        refusal.message().into()
     }
 
     fn hello(&self) -> wire::peer_frame::Hello {

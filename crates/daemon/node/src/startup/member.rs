@@ -18,6 +18,7 @@ use crate::{
             replacement::replace_failed_voters,
         },
         settings::publish_local_settings,
+        starts::date_newest_write,
     },
     data::{
         backup::follow_backups,
@@ -106,10 +107,7 @@ impl MemberParts {
 
         let mut replica = Replica::open(core_config(node), limits(node), image, position)?;
         replica.set_initial_log_bytes(self.log.size_bytes());
-        // In an open cluster, no peer can prove a claim that this node was removed.
-        if node.tls.current().is_some() {
-            replica.handle(Input::AwaitAnswers);
-        }
+        replica.handle(Input::AwaitAnswers);
         let stores = Stores {
             log: self.log,
             generations: self.generations,
@@ -164,6 +162,7 @@ fn run(
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));
     tokio::spawn(watch_for_split(node.clone()));
+    tokio::spawn(date_newest_write(node.clone()));
     tokio::spawn(watch_for_firewall(node.clone()));
     tokio::spawn(fetch_missing(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));

@@ -282,7 +282,7 @@ mod tests {
             |reason: SuspectReason| reason.to_string().starts_with(storage::SUSPECT_FOR_LOST_ENTRIES);
         assert_eq!(storage::SUSPECT_FOR_LOST_ENTRIES, "the disk has lost entries", "released files begin so");
         assert!(only_lacks_entries(SuspectReason::Forgot { durable: 1 }));
-        assert!(only_lacks_entries(SuspectReason::OldCopy { witness: raft::NodeId(2) }));
+        assert!(only_lacks_entries(SuspectReason::OldCopy));
         assert!(!only_lacks_entries(SuspectReason::StateDiffers { index: 1 }));
     }
 }

@@ -78,9 +78,30 @@ fn failing_uploads_name_a_leader_that_accepts_no_connection() {
 }
 
 #[test]
-fn any_board_that_has_refused_an_old_copy_names_it() {
+fn a_refusal_names_both_sides_unless_a_quorum_agrees() {
     let mut facts = healthy();
     facts.of(2).members[2].old_copy = true;
+    facts.of(2).newest_write_ms = Some(1_800_000_000_000);
     assert_eq!(facts.alerts(), ["member-suspect pi3"]);
-    assert!(text_of(&facts).contains("is an old copy"));
+    let text = text_of(&facts);
+    assert!(
+        text.contains("pi3 (newest write: unknown) and of pi2 (newest write: 2027-01-15 08:00 UTC)"),
+        "{text}"
+    );
+    assert!(text.contains(&format!("member replace {} NEW", NodeId(3))), "{text}");
+
+    facts.lose_leader();
+    assert!(text_of(&facts).contains("stop the nodes of the other"));
+
+    facts.of(1).members[2].old_copy = true;
+    assert!(text_of(&facts).contains("the card of pi3 is an old copy"));
+}
+
+#[test]
+fn a_board_that_refuses_all_others_raises_one_alert_about_itself() {
+    let mut facts = healthy();
+    facts.membership.voters.remove(&NodeId(3));
+    facts.membership.learners.insert(NodeId(3), raft::Intent::Stay);
+    facts.of(3).members[..2].iter_mut().for_each(|member| member.old_copy = true);
+    assert_eq!(facts.alerts(), ["member-suspect pi3"]);
 }
