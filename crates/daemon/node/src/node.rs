@@ -310,6 +310,18 @@ impl Node {
         self.member().is_some_and(|member| member.engine.status().leader.is_some())
     }
 
+    /// The time since a node was last both heard and reached; `None` if it never was in this run.
+    ///
+    /// Whatever relies on a node asks this. A node behind a firewall is still heard, because it keeps asking for
+    /// votes, but it gets neither entries nor answers. And one that cannot connect to its leader still answers that
+    /// leader's probes, so a leader counts only Raft messages as heard.
+    pub fn since_two_way_contact(&self, id: NodeId) -> Option<std::time::Duration> {
+        let leads = self.member().is_some_and(|member| member.engine.status().leader == Some(self.id));
+        let nodes = &self.book.nodes;
+        let since_heard = if leads { nodes.since_message(id) } else { nodes.since_contact(id) };
+        Some(since_heard?.max(self.book.streams.since_up(id)?))
+    }
+
     /// Returns the last sign of a leader; `None` if there has been none. A leader counts as heard by itself for
     /// as long as it hears a quorum.
     pub fn leader_contact(&self) -> Option<LeaderContact> {

@@ -95,6 +95,50 @@ fn a_board_that_is_heard_but_not_reached_is_not_relied_on() {
 
 #[test]
 #[ignore = "end-to-end"]
+fn no_board_may_stop_while_one_of_the_others_cannot_connect_to_the_third() {
+    on_lan(3, async |lan| {
+        lan.boards.iter().for_each(|board| board.disable_ipv6());
+        let mut cluster = Cluster::on_lan("lan-directions", &lan.boards);
+        cluster.close(3).await;
+
+        // The places are counted from the leader.
+        for places in [[1, 0, 2], [2, 0, 1], [0, 1, 2], [0, 2, 1], [1, 2, 0], [2, 1, 0]] {
+            let leader = cluster.settled().await;
+            let [from, to, third] = places.map(|place| (leader + place) % 3);
+            let run = |args: &[&str]| output_text(&cluster.nodes[third].local_cli(args));
+            eventually(
+                LIMIT_S,
+                "can-stop agrees",
+                async || run(&["can-stop"]),
+                |text| text.contains("can be stopped"),
+            )
+            .await;
+
+            let (address, port) = (lan.boards[to].address, cluster.nodes[to].port);
+            let rule =
+                |change: &str| format!("rule {change} to {address} ipproto tcp dport {port} blackhole\n");
+            let lost_streams = async || cluster.nodes[from].count_logged(STREAM_LOST);
+            let before = lost_streams().await;
+            lan.boards[from].network.ip(&rule("add")).unwrap();
+            eventually(LIMIT_S, "the stream ends", lost_streams, |count| *count > before).await;
+
+            let (status, can_stop) = (run(&["status"]), run(&["can-stop"]));
+            assert!(!status.contains("can lose 1"), "{places:?}: {status}");
+            assert!(!can_stop.contains("can be stopped"), "{places:?}: {can_stop}");
+            if to == leader {
+                let from_id = cluster.kv(from).status().await.unwrap().node_id;
+                assert!(
+                    has_lost(&cluster.kv(leader), from_id).await,
+                    "the answer to a probe counted as contact"
+                );
+            }
+            lan.boards[from].network.ip(&rule("del")).unwrap();
+        }
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn contact_with_a_node_ends_with_its_process() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-ended-contact", &lan.boards);

@@ -1,8 +1,8 @@
-//! Finds followers that reach the leader but not each other, as behind a Wi-Fi's client isolation.
+//! Finds voters that the leader hears, but that cannot connect to each other or to the leader, as behind a firewall or a
+//! Wi-Fi's client isolation.
 //!
-//! Such a cluster serves, and the leader sees nothing wrong. But the two cannot vote for each other, so it may stop
-//! with the leader. Each follower keeps a stream open to the other, and reports it as contact. A stream carries
-//! messages in one direction, so a vote needs both.
+//! Such a cluster serves, and the leader may see nothing wrong. But it may stop with the next board. Each voter keeps a stream
+//! open to each other, and reports it as contact. A stream carries messages in one direction, so a vote needs both.
 
 use rules::health::thresholds::CONTACT_FRESH_MS;
 
@@ -10,7 +10,7 @@ use crate::view::MemberView;
 
 /// Two voters that are cut off from each other.
 pub struct BrokenLink {
-    /// The lower id comes first.
+    /// The leader comes first, or else the lower id.
     pub node_ids: [u64; 2],
     /// A sentence for the user.
     pub text: String,
@@ -25,8 +25,12 @@ pub fn broken_links(members: &[MemberView], leader: &MemberView) -> Vec<BrokenLi
     let followers = || members.iter().filter(is_follower);
 
     let pairs = followers().flat_map(|one| followers().map(move |other| (one, other)));
-    pairs
-        .filter(|(one, other)| one.node_id < other.node_id && (has_lost(one, other) || has_lost(other, one)))
+    let between_followers = pairs
+        .filter(|(one, other)| one.node_id < other.node_id && (has_lost(one, other) || has_lost(other, one)));
+    let to_leader =
+        followers().filter(|follower| has_lost(follower, leader)).map(|follower| (leader, follower));
+    between_followers
+        .chain(to_leader)
         .map(|(one, other)| BrokenLink {
             node_ids: [one.node_id, other.node_id],
             text: format!(

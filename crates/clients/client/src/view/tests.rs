@@ -445,3 +445,19 @@ fn a_refusal_as_an_old_copy_leaves_no_voter_to_spare_even_a_learners() {
         assert_eq!([view.why_not_stop(1), view.why_not_stop(4)], [why, Vec::new()]);
     }
 }
+
+#[test]
+fn any_broken_direction_leaves_the_third_board_needed() {
+    for (from, to) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
+        let mut statuses = Vec::from_iter((1..=3).map(|n| node(n, 3, 2)));
+        lose_contact(&mut statuses[from as usize - 1], to);
+
+        let view = ClusterView::of(&survey(statuses));
+        assert!(
+            matches!(view.verdict, Verdict::Degraded { can_lose: 0, .. }),
+            "{from} to {to}: {:?}",
+            view.verdict
+        );
+        assert!(!view.why_not_stop(6 - from - to).is_empty(), "{from} to {to}");
+    }
+}

@@ -327,7 +327,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
 /// Except on the leader, a working stream counts as contact within `PING_PERIOD`. Without a stream the contact is
 /// never fresh, because it may have been with a process that has since restarted behind a firewall.
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
-    let exchanged = node.book.since_two_way_contact(id);
+    let exchanged = node.since_two_way_contact(id);
     if !node.book.is_reached(id) {
         return exchanged.map(|since| since.max(Duration::from_millis(CONTACT_FRESH_MS + 1)));
     }

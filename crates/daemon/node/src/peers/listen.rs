@@ -44,7 +44,7 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
 
         seen_bytes = frames.traffic.bytes();
         if !messages.is_empty() {
-            node.book.nodes.record_contact(from);
+            node.book.nodes.record_messages(from);
             if let Some(Envelope { term, message: Message::Append(append), .. }) = &heartbeat
                 && messages.iter().any(|envelope| matches!(envelope.message, Message::Append(_)))
             {

@@ -426,7 +426,7 @@ impl MetricsSnapshot<'_> {
 
     /// Returns the time since the last contact with a peer, or since this process started if there was none.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
-        self.node.book.since_two_way_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
+        self.node.since_two_way_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
     }
 }
 

@@ -63,7 +63,7 @@ impl Phase {
 
         let name = |id: NodeId| node.book.nodes.name_of(id).unwrap_or_else(|| id.to_string());
         let is_silent = |id: &NodeId| {
-            *id != node.id && node.book.since_two_way_contact(*id).is_none_or(|since| since >= SILENT)
+            *id != node.id && node.since_two_way_contact(*id).is_none_or(|since| since >= SILENT)
         };
         match (status.role, status.leader) {
             (RoleName::Leader, _) => Phase::Leader {

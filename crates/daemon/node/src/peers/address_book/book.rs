@@ -244,14 +244,6 @@ impl AddressBook {
         self.streams.level_of(id).is_some()
     }
 
-    /// The time since a node was last both heard and reached; `None` if it never was in this run.
-    ///
-    /// Whatever relies on a node asks this. A node behind a firewall is still heard, because it keeps asking for
-    /// votes, but it gets neither entries nor answers.
-    pub fn since_two_way_contact(&self, id: NodeId) -> Option<Duration> {
-        Some(self.nodes.since_contact(id)?.max(self.streams.since_up(id)?))
-    }
-
     /// Returns the addresses that have neither been probed nor answered for `max_age`, and marks them as
     /// probed. Addresses in backoff are left out.
     ///

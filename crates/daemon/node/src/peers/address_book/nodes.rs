@@ -29,6 +29,8 @@ struct Facts {
     boots: BTreeMap<NodeId, u64>,
     /// The time of the last contact with each node.
     contacts: BTreeMap<NodeId, Instant>,
+    /// When the last Raft message of each node arrived.
+    messages: BTreeMap<NodeId, Instant>,
     /// Nodes that asked for this node's identity. What they say about themselves is unproven and only ever
     /// shown.
     callers: BTreeMap<NodeId, (Address, Identity, Instant)>,
@@ -65,6 +67,19 @@ impl KnownNodes {
     /// Records contact with a member, by any means.
     pub fn record_contact(&self, id: NodeId) {
         self.0.lock().unwrap().contacts.insert(id, Instant::now());
+    }
+
+    /// Records that Raft messages of a member have arrived, which is contact too.
+    pub fn record_messages(&self, id: NodeId) {
+        let now = Instant::now();
+        let mut facts = self.0.lock().unwrap();
+        facts.contacts.insert(id, now);
+        facts.messages.insert(id, now);
+    }
+
+    /// The time since the last Raft message of a node; `None` if there was none in this run.
+    pub fn since_message(&self, id: NodeId) -> Option<Duration> {
+        self.0.lock().unwrap().messages.get(&id).map(Instant::elapsed)
     }
 
     pub(super) fn record_caller(&self, address: Address, identity: Identity) {

@@ -129,7 +129,7 @@ fn settled_leader_status(node: &Arc<Node>) -> Result<Arc<EngineStatus>, Error> {
 /// Whether the members that are up are a quorum without `id`.
 fn can_spare(node: &Node, status: &EngineStatus, id: NodeId) -> bool {
     let is_up = |other| {
-        other == node.id || node.book.since_two_way_contact(other).is_some_and(|since| since < SILENT_AFTER)
+        other == node.id || node.since_two_way_contact(other).is_some_and(|since| since < SILENT_AFTER)
     };
     status.membership.has_quorum(|other| other != id && is_up(other))
 }
