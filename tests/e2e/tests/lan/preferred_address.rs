@@ -11,6 +11,8 @@ const RECEIVER: usize = 2;
 const SENDER: usize = 0;
 /// The delay of the slower address, which is long enough to stand out on a busy machine.
 const DELAY: Duration = Duration::from_millis(200);
+/// How long an address must work after the first stream has broken there.
+const PROBATION: Duration = Duration::from_mins(1);
 const FILE_BYTES: u64 = 500_000;
 /// The size of a value that travels in the log.
 const VALUE_BYTES: u64 = 60_000;
@@ -39,6 +41,9 @@ fn cable_is_preferred_to_wifi_unless_it_is_pulled() {
         assert!(wifi_bytes_of_a_write(&cluster, wifi).await >= VALUE_BYTES, "the log has not used the Wi-Fi");
 
         board.network.ip("link set eth0 up\n").unwrap();
+        tokio::time::sleep(PROBATION / 2).await;
+        assert!(wifi_bytes_of_a_write(&cluster, wifi).await >= VALUE_BYTES, "the cable is trusted at once");
+        tokio::time::sleep(PROBATION / 2).await;
         has_order(&cluster, [board.address, wifi.address]).await;
         log_avoids(&cluster, wifi).await;
         cluster.assert_no_panics();

@@ -138,6 +138,7 @@ impl Link {
                         // there now. It may be the same board under a new id.
                         Err(StreamError::Broken(reason)) => {
                             if std::mem::take(&mut is_up) {
+                                self.node.book.record_stream_end(self.peer, &address);
                                 log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
                             }
                         }

@@ -62,6 +62,20 @@ struct BookState {
     /// The shared address and name that are in effect, which are tried last.
     floating: FailoverConfig,
     candidates: BTreeMap<Address, Candidate>,
+    /// The address at which the stream to each node has ended, until the next one shows whether that was a break.
+    stream_ends: BTreeMap<NodeId, Address>,
+}
+
+impl BookState {
+    /// Records a break at this address of node `id`, and at its others on the same link.
+    fn record_break(&mut self, id: NodeId, broken: &Address) {
+        let speed = self.candidates.get(broken).and_then(|candidate| candidate.speed);
+        for (address, candidate) in &mut self.candidates {
+            if address == broken || candidate.node() == Some(id) && candidate.is_about_as_fast_as(speed) {
+                candidate.record_break(Instant::now());
+            }
+        }
+    }
 }
 
 impl AddressBook {
@@ -180,15 +194,25 @@ impl AddressBook {
         }
     }
 
+    /// Records that the stream to node `id` has ended at this address.
+    pub fn record_stream_end(&self, id: NodeId, address: &Address) {
+        self.state.lock().unwrap().stream_ends.insert(id, address.clone());
+    }
+
     /// Records a new stream to the process `boot` of node `id`, and requests a recheck of all that node's
-    /// addresses: they have all failed if the node was off.
-    pub fn record_stream(&self, id: NodeId, boot: u64) {
+    /// addresses: they have all failed if the node was off. Returns whether it is the first stream to that process.
+    pub fn record_stream(&self, id: NodeId, boot: u64) -> bool {
+        let is_new_process = self.nodes.boot_of(id) != Some(boot);
         self.nodes.record_boot(id, boot);
 
         let mut state = self.state.lock().unwrap();
+        if let Some(broken) = state.stream_ends.remove(&id).filter(|_| !is_new_process) {
+            state.record_break(id, &broken);
+        }
         for candidate in state.candidates.values_mut().filter(|candidate| candidate.node() == Some(id)) {
             candidate.record_stream(Instant::now());
         }
+        is_new_process
     }
 
     /// Records that member `id` has announced a change. Requests a recheck of the `announced` addresses, and of
@@ -308,8 +332,8 @@ impl AddressBook {
             .map(|(address, _)| address.clone())
     }
 
-    /// Returns the addresses where a node may be reached: the fastest first, then those that have failed, and
-    /// shared ones last.
+    /// Returns the addresses where a node may be reached: the fastest first, then those on probation, then those that
+    /// have failed, and shared ones last.
     pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
         let boot = self.nodes.boot_of(id);
         let state = self.state.lock().unwrap();
@@ -317,7 +341,7 @@ impl AddressBook {
             state.candidates.iter().filter(|(_, candidate)| candidate.node() == Some(id)).collect();
 
         candidates.sort_by_cached_key(|(address, candidate)| {
-            candidate.rank(address.is_shared(&state.floating), boot)
+            candidate.rank(address.is_shared(&state.floating), boot, Instant::now())
         });
         candidates.into_iter().map(|(address, _)| address.clone()).collect()
     }
@@ -326,7 +350,10 @@ impl AddressBook {
     pub fn faster_address(&self, id: NodeId, current: &Address) -> Option<Address> {
         let preferred = self.addresses_of(id).into_iter().next()?;
         let candidates = &self.state.lock().unwrap().candidates;
-        candidates.get(&preferred)?.is_worth_moving_from(candidates.get(current)?).then_some(preferred)
+        candidates
+            .get(&preferred)?
+            .is_worth_moving_from(candidates.get(current)?, Instant::now())
+            .then_some(preferred)
     }
 
     /// Whether a node has answered at this IP address, on any port.

@@ -6,6 +6,10 @@
 //!
 //! One sample says little, because boards are busiest just when they connect. So the rechecks go on, with pauses
 //! that double up to five minutes, and the best sample counts.
+//!
+//! A *break* is the end of a stream whose peer has kept running. It stops the writes for seconds, and a loose cable
+//! answers probes between its drop-outs. So the address is then on *probation*: until it has worked for a while, any other
+//! that works is preferred.
 
 use std::{
     cmp::Reverse,
@@ -25,6 +29,12 @@ const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest pause. Without mDNS, only a recheck finds a cable that is plugged in again after days.
 const RECHECK_PAUSE_MAX: Duration = Duration::from_mins(5);
+
+/// How long an address must work after a break. That doubles with each further break, within these bounds.
+const PROBATION_MIN: Duration = Duration::from_mins(1);
+const PROBATION_MAX: Duration = Duration::from_hours(1);
+/// Breaks are forgotten after this long without one.
+const BREAK_MEMORY: Duration = Duration::from_hours(24);
 
 /// How many times faster another address must be before a connection moves there. The best samples of two
 /// addresses on one link differ by less, and those of a cable and Wi-Fi by more.
@@ -66,9 +76,19 @@ pub(super) struct Rank {
     is_failing: bool,
     /// A copy of the node's card answers with the same id, and may be faster.
     is_other_process: bool,
+    is_on_probation: bool,
     probe_time: Duration,
     answered_at: Reverse<Option<Instant>>,
     remembered_rank: usize,
+}
+
+/// The latest break at an address.
+#[derive(Clone, Copy, Debug)]
+struct Break {
+    at: Instant,
+    probation: Duration,
+    /// When the address last failed after the break, or else `at`.
+    works_since: Instant,
 }
 
 /// The book's record of one address.
@@ -82,13 +102,14 @@ pub(super) struct Candidate {
     /// The address's place among those of that node in the earlier run; 0 was the preferred one.
     pub remembered_rank: usize,
     /// The best sample. The others show only that a board or its link was busy.
-    speed: Option<Speed>,
+    pub speed: Option<Speed>,
     /// How many measurements `speed` is the best of.
     samples: u32,
     /// When this address first answered, began to work again, or a stream to its node opened; the latest of these.
     measuring_since: Option<Instant>,
     /// The time of the first failure since the address last worked; `None` if it has not failed since.
     pub failing_since: Option<Instant>,
+    last_break: Option<Break>,
     pub is_recheck_requested: bool,
     pub probed_at: Option<Instant>,
     pub suggested_at: Instant,
@@ -107,6 +128,7 @@ impl Candidate {
             samples: 0,
             measuring_since: None,
             failing_since: None,
+            last_break: None,
             is_recheck_requested: false,
             probed_at: None,
             suggested_at: now,
@@ -121,13 +143,14 @@ impl Candidate {
 
     /// Ranks the address. `boot` names the process at the other end of the latest stream to its node, if there
     /// was one.
-    pub fn rank(&self, is_shared: bool, boot: Option<u64>) -> Rank {
+    pub fn rank(&self, is_shared: bool, boot: Option<u64>, now: Instant) -> Rank {
         let answer = self.answer.as_ref();
         Rank {
             is_shared,
             is_failing: self.failing_since.is_some(),
             is_other_process: boot
                 .is_some_and(|boot| answer.is_none_or(|(identity, _)| identity.boot != boot)),
+            is_on_probation: self.is_on_probation(now),
             probe_time: self.speed.map_or(Duration::MAX, Speed::time),
             answered_at: Reverse(answer.map(|(_, at)| *at)),
             remembered_rank: self.remembered_rank,
@@ -136,14 +159,15 @@ impl Candidate {
 
     /// Whether this address works, and is so much faster than `current` that a stream should move from there.
     /// Estimates are too rough to tell.
-    pub fn is_worth_moving_from(&self, current: &Candidate) -> bool {
+    pub fn is_worth_moving_from(&self, current: &Candidate, now: Instant) -> bool {
         let (Some(Speed::Measured(time)), Some(Speed::Measured(current_time))) = (self.speed, current.speed)
         else {
             return false;
         };
         let process = |candidate: &Candidate| candidate.answer.as_ref().map(|(identity, _)| identity.boot);
         let is_much_faster = current.samples >= SAMPLES_MIN && time.mul_f64(MOVE_FACTOR) < current_time;
-        is_much_faster && self.failing_since.is_none() && process(self) == process(current)
+        let is_steady = self.failing_since.is_none() && !self.is_on_probation(now);
+        is_much_faster && is_steady && process(self) == process(current)
     }
 
     /// Records that a node has answered here, and returns whether its identity differs from the previous answer.
@@ -186,11 +210,32 @@ impl Candidate {
 
     /// Records that the address works, and returns whether that ends a failure.
     pub fn record_success(&mut self, now: Instant) -> bool {
-        let was_failing = self.failing_since.take().is_some();
-        if was_failing {
-            self.measuring_since = Some(now);
+        let Some(failed_at) = self.failing_since.take() else { return false };
+        self.measuring_since = Some(now);
+
+        // A failure during the probation begins it again.
+        if let Some(last) =
+            self.last_break.as_mut().filter(|last| failed_at < last.works_since + last.probation)
+        {
+            last.works_since = now;
         }
-        was_failing
+        true
+    }
+
+    /// Records a break at this address, or at another of the same link.
+    pub fn record_break(&mut self, now: Instant) {
+        let remembered = self.last_break.filter(|last| now - last.at < BREAK_MEMORY);
+        let probation = remembered.map_or(PROBATION_MIN, |last| (last.probation * 2).min(PROBATION_MAX));
+        self.last_break = Some(Break { at: now, probation, works_since: now });
+    }
+
+    /// Returns whether `speed` is so close to this address's that both probably belong to one link, as the IPv4 and the
+    /// IPv6 address of a cable do.
+    pub fn is_about_as_fast_as(&self, speed: Option<Speed>) -> bool {
+        let (Some(Speed::Measured(own)), Some(Speed::Measured(other))) = (self.speed, speed) else {
+            return false;
+        };
+        own.min(other).mul_f64(MOVE_FACTOR) >= own.max(other)
     }
 
     /// Records that a stream to this address's node has opened, here or elsewhere.
@@ -210,6 +255,10 @@ impl Candidate {
         let tried_at = self.probed_at.map_or(since, |probed_at| probed_at.max(since));
         let pause = (tried_at - since).clamp(RECHECK_PAUSE_MIN, RECHECK_PAUSE_MAX);
         self.is_recheck_requested || now - tried_at >= pause
+    }
+
+    fn is_on_probation(&self, now: Instant) -> bool {
+        self.last_break.is_some_and(|last| now - last.works_since < last.probation)
     }
 
     fn forget_speed(&mut self) {
@@ -255,6 +304,36 @@ mod tests {
         let due_at = probed_at + RECHECK_PAUSE_MAX;
         assert!(!failed.is_due_for_recheck(due_at - Duration::from_secs(1), true));
         assert!(failed.is_due_for_recheck(due_at, true));
+    }
+
+    #[test]
+    fn probation_doubles_up_to_an_hour_and_is_forgotten_after_a_day() {
+        let mut now = Instant::now();
+        let mut cable = Candidate::new(Origin::Heard, now);
+        let mut probation_min = |after: Duration| {
+            now += after;
+            cable.record_break(now);
+            (0..).find(|minutes| !cable.is_on_probation(now + Duration::from_mins(*minutes))).unwrap()
+        };
+
+        assert_eq!([(); 8].map(|()| probation_min(BREAK_MEMORY / 2)), [1, 2, 4, 8, 16, 32, 60, 60]);
+        assert_eq!(probation_min(BREAK_MEMORY), 1);
+    }
+
+    #[test]
+    fn probation_counts_only_while_the_address_works() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut cable = Candidate::new(Origin::Heard, start);
+        cable.record_break(start);
+
+        cable.failing_since = Some(at(50));
+        cable.record_success(at(500));
+        assert!(cable.is_on_probation(at(559)) && !cable.is_on_probation(at(560)));
+
+        cable.failing_since = Some(at(600));
+        cable.record_success(at(610));
+        assert!(!cable.is_on_probation(at(610)), "its board has only restarted");
     }
 
     #[test]

@@ -80,6 +80,29 @@ fn stream_moves_only_to_a_much_faster_address_that_works() {
 }
 
 #[test]
+fn link_of_a_broken_stream_is_avoided_unless_the_peer_has_restarted() {
+    for has_restarted in [false, true] {
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
+        let [wifi, cable, same_cable] = [1, 2, 3].map(address);
+        (0..SAMPLES_MIN).for_each(|_| answer(&book, &wifi, 50));
+        answer(&book, &cable, 5);
+        answer(&book, &same_cable, 6);
+
+        book.record_stream(NodeId(2), if has_restarted { 0 } else { 1 });
+        book.record_stream_end(NodeId(2), &cable);
+        assert_eq!(book.record_stream(NodeId(2), 1), has_restarted);
+        assert_eq!(book.faster_address(NodeId(2), &wifi), has_restarted.then(|| cable.clone()));
+        assert_order(
+            &book,
+            if has_restarted { [&cable, &same_cable, &wifi] } else { [&wifi, &cable, &same_cable] },
+        );
+
+        book.record_failure(&wifi);
+        assert_order(&book, [&cable, &same_cable, &wifi]);
+    }
+}
+
+#[test]
 fn stream_leaves_an_address_only_after_several_samples() {
     let book = AddressBook::new(NodeId(1), FailoverConfig::default());
     let [slow, fast] = [1, 2].map(address);
