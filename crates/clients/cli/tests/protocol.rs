@@ -11,7 +11,7 @@ use crate::common::cluster::{follower_of, leader};
 use crate::common::fake::{Fake, Order, not_executed, redirect, refusal};
 use crate::common::timing::growing_timeout_args;
 use crate::common::{User, expect, nowhere, until};
-use proto::v1::{Member, Outcome, Reason, Role};
+use proto::v1::{LearnerIntent, Member, MemberKind, Outcome, Reason, Role};
 
 /// Returns `len` pseudo-random bytes, the same on every call.
 fn bytes(len: usize) -> Vec<u8> {
@@ -639,6 +639,17 @@ fn status_asks_every_member_and_shows_those_that_are_gone() {
     expect(user.run(&["--addr", &follower.addr, "status", "--check"]), 0);
     expect(user.run(&["--addr", &follower.addr, "wait", "--healthy"]), 0);
     expect(user.run(&["--addr", &follower.addr, "wait", "--ready"]), 0);
+
+    leader.state.polls_to_catch_up.store(usize::MAX, std::sync::atomic::Ordering::Relaxed);
+    for (intent, code) in [(LearnerIntent::Stay, 0), (LearnerIntent::Promote, 3)] {
+        let (kind, intent) = (MemberKind::Learner.into(), intent.into());
+        let learner = Member { node_id: 9, name: "pi9".into(), kind, intent, ..Member::default() };
+        leader.state.identity.lock().unwrap().members.push(learner);
+        let waited = user.run(&["--addr", &follower.addr, "wait", "--healthy", "--timeout", "1s"]);
+        assert_eq!(String::from_utf8_lossy(&waited.stderr).contains("member remove"), code != 0);
+        expect(waited, code);
+        leader.state.identity.lock().unwrap().members.pop();
+    }
 
     leader.state.identity.lock().unwrap().members[0].outgoing_voter = true;
     let joint = user.run(&["--addr", &follower.addr, "wait", "--healthy", "--timeout", "1s"]);

@@ -19,7 +19,7 @@ use crate::{
 };
 use client::{
     Client, Error, Kind, Login, Logins, admission, explain,
-    view::{ClusterView, Verdict},
+    view::{ClusterView, MemberView, Verdict},
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -40,7 +40,7 @@ pub struct Wait {
     /// Until a linearizable read succeeds
     #[arg(long, group = "until")]
     pub ready: bool,
-    /// Until every member is up and healthy
+    /// Until every voter is up and healthy, and every board that is to vote does
     #[arg(long, group = "until")]
     pub healthy: bool,
 }
@@ -161,20 +161,40 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
         }
 
         let view = ClusterView::of(&survey);
-        let why = match view.verdict {
+        let mut next = "`rusty-kv status` shows every member";
+        let why = match &view.verdict {
             // The old voters need a quorum too, so stopping one board could still stop the cluster.
             Verdict::Healthy { .. } if view.is_joint() => "the voters are still being changed".into(),
-            Verdict::Healthy { .. } => return Ok(()),
+            Verdict::Healthy { .. } => {
+                let learners = view.members.iter().filter(|member| member.standing.will_vote());
+                let why = Vec::from_iter(learners.map(why_no_voter));
+                if why.is_empty() {
+                    return Ok(());
+                }
+                next = "give it more time with --timeout; if that board is gone or too small: `sudo rusty-kv member remove NAME`";
+                why.join("; ")
+            }
             Verdict::Unavailable { .. } if survey.answers.is_empty() => no_answer_error.message,
             Verdict::Degraded { why, .. } | Verdict::Unavailable { why } => why.join("; "),
         };
         if Instant::now() >= deadline {
             let message = format!("the cluster is not healthy after {} s: {why}", timeout.as_secs_f32());
-            return Err(Error::new(Kind::NotExecuted, message, "`rusty-kv status` shows every member"));
+            return Err(Error::new(Kind::NotExecuted, message, next));
         }
 
         sleep(POLL_INTERVAL.min(time_until(deadline))).await;
     }
+}
+
+/// Says why a learner that is to vote does not vote yet.
+fn why_no_voter(learner: &MemberView) -> String {
+    let obstacle = match (&learner.status, learner.files_to_fetch()) {
+        (None, _) => ", and does not answer".into(),
+        (_, Some(files)) => format!(", and has yet to fetch {files}"),
+        (Some(status), None) if status.room_low => ", and its disk is full".into(),
+        _ => String::new(),
+    };
+    format!("{} is not a voter yet{obstacle}", learner.label)
 }
 
 #[cfg(test)]
