@@ -260,7 +260,9 @@ impl Link {
             } else if let Some(message) = too_old {
                 Err(StreamError::Lasting(message))
             } else {
-                self.node.book.record_stream(self.peer, boot);
+                if self.node.book.record_stream(self.peer, boot) {
+                    self.node.timekeeper.request_entry();
+                }
                 let _guard = self.node.book.streams.open(self.peer, level);
                 Ok(Stream { address: address.clone(), frames, welcomes, traffic, _guard })
             }

@@ -55,7 +55,7 @@ pub struct ExpiryClock {
     since: Instant,
     /// The term in which this node wrote the current time, if the clock has not been paused since.
     runs_in: Option<Term>,
-    /// Whether a writer is waiting for a time entry so that its value can be timestamped.
+    /// Whether a time entry is awaited: by a writer, so that its value can be timestamped, or for a member's new process.
     is_awaited: bool,
     /// When a timestamp was last requested.
     last_used: Option<Instant>,
@@ -133,6 +133,7 @@ impl ExpiryClock {
         if pause_s.is_none() {
             self.since = now.checked_sub(PAUSE_RESERVE).map_or(self.since, |since| since.max(self.since));
             self.runs_in = None;
+            self.is_awaited = false;
         }
 
         let passed_s = now.duration_since(self.since).as_secs();
@@ -172,6 +173,12 @@ impl ExpiryClock {
         let passed = now.saturating_duration_since(self.since);
         let passed_s = passed.as_secs() + u64::from(passed.subsec_nanos() > 0);
         Some(self.time().saturating_add(passed_s))
+    }
+
+    /// Makes a time entry due, unless the clock is paused. A process that has just started counts only from its start, and
+    /// would give values their time back if it became the leader. From a new entry, all nodes count alike.
+    pub fn request_entry(&mut self) {
+        self.is_awaited = true;
     }
 
     /// The exact time as far as this node knows it. It is never ahead, and lags by the time that the last entry
@@ -313,6 +320,20 @@ mod tests {
         assert_eq!(observe(&mut follower, time, Some(HOUR_S), at(start, end)), None);
         let time = lead(&mut follower, time, HOUR_S, start, end, 20 * HOUR_S);
         assert!((1 + 18 * HOUR_S..=1 + 20 * HOUR_S).contains(&time), "{time}");
+    }
+
+    #[test]
+    fn a_restarted_member_loses_no_time_and_wakes_no_paused_clock() {
+        let start = Instant::now();
+        let mut leader = ExpiryClock::new(start);
+        assert_eq!(observe(&mut leader, 1, Some(HOUR_S), start), None);
+        leader.request_entry();
+        assert_eq!(observe(&mut leader, 1, Some(HOUR_S), at(start, 600)), Some(601));
+
+        let mut paused = ExpiryClock::new(start);
+        assert_eq!(observe(&mut paused, 1, None, start), None);
+        paused.request_entry();
+        assert_eq!(observe(&mut paused, 1, None, at(start, 600)), None);
     }
 
     #[test]

@@ -74,6 +74,12 @@ impl Timekeeper {
         }
     }
 
+    /// Asks for a time entry, because a member's new process has connected. See [`ExpiryClock::request_entry`].
+    pub fn request_entry(&self) {
+        self.state().clock.request_entry();
+        self.wake.notify_one();
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, ExpiryState> {
         self.expiry.lock().unwrap()
     }
