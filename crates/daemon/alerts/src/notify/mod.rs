@@ -25,6 +25,7 @@ mod response;
 mod retry;
 #[cfg(test)]
 mod service_tests;
+mod silence;
 mod unresolved_no_quorum;
 mod worker;
 
@@ -39,8 +40,8 @@ use tokio::{
 };
 
 pub(crate) use self::message::readable_time;
-use self::worker::NotifyRound;
 pub use self::{chat::format_for, http::DeliveryError, response::ErrorResponse};
+use self::{silence::Silence, worker::NotifyRound};
 use crate::Monitor;
 
 /// How long a condition lasts before it is announced, unless the owner says otherwise.
@@ -82,6 +83,7 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
         started_at: Instant::now(),
         leaderless_at: Instant::now(),
         serving: None,
+        silence: Silence::default(),
         receivers: Vec::new(),
         pending_read: None,
         rounds: BTreeMap::new(),
@@ -108,6 +110,7 @@ struct Notifier {
     /// The time of the last round without a leader, or else of the start.
     leaderless_at: Instant,
     serving: Option<ServingPeriod>,
+    silence: Silence,
     receivers: Vec<Receiver>,
     /// The read of the receivers that is in progress. One that hangs is awaited again, so that it blocks only
     /// one thread.
@@ -173,6 +176,7 @@ impl Notifier {
             unheard: status.membership.members().filter(is_unheard).collect(),
             report,
             reports_lost_quorum,
+            are_alerts_silenced: self.silence.observe(&receivers, now, clock::now()),
         };
 
         let mut period = PERIOD_MAX;

@@ -20,6 +20,7 @@ use super::{
     progress_store::{LocalProgress, ProgressStore, ReplicatedProgress},
     reminders::Reminders,
     retry::DeliveryAttempts,
+    send_test,
     unresolved_no_quorum::{LeaderObservation, UnresolvedNoQuorum},
 };
 use crate::{Alert, Condition, Report};
@@ -27,6 +28,8 @@ use crate::{Alert, Condition, Report};
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(60);
 /// A heartbeat URL that fails now and then causes two log entries in this time at most.
 const HEARTBEAT_FAILURE_PERIOD: Duration = Duration::from_secs(600);
+/// While the alerts are silenced, a receiver without waiting notifications gets a test this often.
+const RETEST_PERIOD: Duration = Duration::from_mins(10);
 /// A leader that cannot record notifications for this long sends the most important ones without the log.
 const LOG_STUCK: Duration = Duration::from_secs(5);
 /// A connection that takes this long may have waited for the network to come back.
@@ -50,6 +53,8 @@ pub struct NotifyRound {
     pub report: Option<Arc<Report>>,
     /// Whether this board is the one to report a lost quorum, among the boards that reach each other.
     pub reports_lost_quorum: bool,
+    /// Whether all receivers of alerts have failed for long; see [`super::silence`].
+    pub are_alerts_silenced: bool,
 }
 
 /// Handles the rounds for one receiver until the channel closes, because the receiver was removed or the
@@ -73,6 +78,7 @@ pub async fn work(
     let mut local_sender = new_sender();
     let mut leader_sender = new_sender();
     let mut heartbeat = Heartbeat::default();
+    let mut retested_at = None;
     let mut last_term = None;
     let mut unresolved = UnresolvedNoQuorum::default();
     let mut failing_since = None::<Instant>;
@@ -110,7 +116,9 @@ pub async fn work(
             result = result.and(report_as_leader.await);
             has_failed = result.is_err();
 
-            if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
+            if round.are_alerts_silenced {
+                result = result.and(retest(&mut progress_store, &receiver, &mut retested_at).await);
+            } else if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
                 result = result.and(heartbeat.beat(&mut progress_store).await);
             }
         }
@@ -341,6 +349,28 @@ async fn resolve_for_absent_board(
         unresolved.due = None;
     }
     Ok(())
+}
+
+/// Sends a test to a failing receiver whose notifications were all dropped, if that is due, and records its success. Otherwise
+/// the heartbeats would stay stopped after a repair, until the next alert.
+async fn retest(
+    progress_store: &mut ReplicatedProgress<'_>,
+    receiver: &Receiver,
+    retested_at: &mut Option<Instant>,
+) -> Result<(), Error> {
+    let is_idle =
+        receiver.settings.format != ReceiverFormat::Heartbeat && receiver.progress.outbox.is_empty();
+    if !is_idle || retested_at.is_some_and(|at| at.elapsed() < RETEST_PERIOD) {
+        return Ok(());
+    }
+
+    *retested_at = Some(Instant::now());
+    let receiver = progress_store.load().await?;
+    if send_test(progress_store.node, &receiver.settings).await.is_err() {
+        return Ok(());
+    }
+    let progress = Progress { failure: None, last_success: Some(clock::now()), ..receiver.progress.clone() };
+    store(progress_store, &receiver, progress).await
 }
 
 /// The schedule of the calls to a heartbeat URL. Its service warns the owner when the calls stop.
