@@ -143,6 +143,8 @@ impl Browser {
     /// Translates an event of the daemon. Returns `None` if there is nothing to report.
     fn handle(&mut self, event: ServiceEvent) -> Option<Event> {
         match event {
+            // The daemon also reports a repeated announcement whose TXT record has yet to arrive.
+            ServiceEvent::ServiceResolved(service) if service.txt_properties.is_empty() => None,
             ServiceEvent::ServiceResolved(service) => {
                 self.reopen_pause = REOPEN_PAUSE_MIN;
                 let instance = instance_of(&service.fullname);

@@ -628,11 +628,14 @@ async fn quorum_ignores_recovered_board() {
     ];
     expect_exit(&client(&boards.home("root"), &recover), 0);
 
-    // A caller without a login comes first, from the same address as the other boards.
+    // A caller whose TLS handshake fails comes first, from the same address as the other boards.
     let earlier = boards.nodes[0].count_logged("refused a caller");
     boards.nodes[0].start();
     let stray = async || {
-        boards.ask("stranger", 0, &["--timeout", "1s", "status"]);
+        const EMPTY_CLIENT_HELLO: [u8; 9] = [0x16, 3, 1, 0, 4, 1, 0, 0, 0];
+        if let Ok(mut socket) = std::net::TcpStream::connect(boards.nodes[0].address()) {
+            std::io::Write::write_all(&mut socket, &EMPTY_CLIENT_HELLO).unwrap();
+        }
         boards.nodes[0].count_logged("refused a caller")
     };
     eventually(60, "it refuses the stranger", stray, |count| *count > earlier).await;

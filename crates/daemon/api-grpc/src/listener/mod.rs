@@ -305,7 +305,10 @@ async fn authenticate(
     let session = match session {
         Ok(Ok(session)) => session,
         Ok(Err((error, socket))) if is_refusal(&error) => {
-            node.tls().record_refusal(remote.ip(), &error.to_string());
+            // A node that belongs to no cluster yet probes without TLS.
+            if !matches!(dial::cause(&error), dial::Cause::NotTls) {
+                node.tls().record_refusal(remote.ip(), &error.to_string());
+            }
             return drain_and_close(socket).await;
         }
         Ok(Err(_)) | Err(_) => return,
