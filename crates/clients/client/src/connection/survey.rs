@@ -137,7 +137,10 @@ impl Survey {
 
     /// Returns the addresses of the members that have not answered, from the reports that `is_wanted` accepts.
     fn addresses_of_silent_members(&self, is_wanted: fn(&Member) -> bool) -> BTreeSet<Peer> {
-        let answering_ids: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
+        // An answer without the leader that others have may come from an idle copy of the member's card.
+        let has_leader = self.answers.iter().any(|(_, status)| status.leader_id != 0);
+        let answers = self.answers.iter().filter(|(_, status)| status.leader_id != 0 || !has_leader);
+        let answering_ids: BTreeSet<u64> = answers.map(|(_, status)| status.node_id).collect();
         let members = self.answers.iter().flat_map(|(_, status)| &status.members);
         members
             .filter(|member| !answering_ids.contains(&member.node_id) && is_wanted(member))
@@ -147,13 +150,19 @@ impl Survey {
     }
 
     /// Records the result at `peer`, in place of an earlier failure. A node that answers at several addresses is
-    /// recorded once.
+    /// recorded once. Of two copies of its card, that is the one that works with the cluster.
     fn record(&mut self, peer: Peer, result: Result<StatusResponse, NodeError>) {
         self.silent.retain(|(silent, _)| *silent != peer);
-        match result {
-            Ok(status) if self.answers.iter().any(|(_, known)| known.node_id == status.node_id) => {}
-            Ok(status) => self.answers.push((peer, status)),
-            Err(failure) => self.silent.push((peer, failure)),
+        let status = match result {
+            Ok(status) => status,
+            Err(failure) => return self.silent.push((peer, failure)),
+        };
+
+        let standing = |status: &StatusResponse| (status.leader_id != 0, status.members.len(), status.term);
+        match self.answers.iter_mut().find(|(_, known)| known.node_id == status.node_id) {
+            Some(known) if standing(&status) > standing(&known.1) => *known = (peer, status),
+            Some(_) => {}
+            None => self.answers.push((peer, status)),
         }
     }
 }
@@ -246,6 +255,25 @@ async fn fetch_status(pool: &Arc<Pool>, peer: &Peer, deadline: Instant) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_idle_copy_of_the_leader_does_not_answer_for_it() {
+        let answer = |node_id, leader_id| {
+            let members = vec![Member { node_id: 1, addresses: vec!["pi1:7".into()], ..Member::default() }];
+            Ok(StatusResponse { node_id, leader_id, members, ..StatusResponse::default() })
+        };
+        let [copy, original, follower] =
+            ["copy:7", "pi1:7", "pi2:7"].map(|peer| peer.parse::<Peer>().unwrap());
+
+        let mut survey = Survey::default();
+        survey.record(copy.clone(), answer(1, 0));
+        survey.record(follower, answer(2, 1));
+        assert_eq!(survey.further_addresses(&[]), std::slice::from_ref(&original));
+
+        survey.record(original.clone(), answer(1, 1));
+        survey.record(copy, answer(1, 0));
+        assert_eq!((survey.answers.len(), &survey.answers[0].0), (2, &original));
+    }
 
     #[test]
     fn only_a_silent_member_with_recent_contact_is_awaited() {
