@@ -242,3 +242,15 @@ fn status_reports_changes_and_faults() {
         (&json!("its log ends at 3"), &json!("its state differs at index 1024"))
     );
 }
+
+#[test]
+fn node_at_its_limit_of_connections_is_not_called_stopped() {
+    // As a node at its limit does, this server closes each connection unread.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || listener.incoming().for_each(|socket| drop(socket.unwrap().peek(&mut [0]))));
+
+    let output = User::new("closed-at-once").run(&["--addr", &address, "--timeout", "1s", "get", "key"]);
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("max_connections_per_address"), "{text}");
+}

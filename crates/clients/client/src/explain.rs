@@ -386,10 +386,16 @@ fn log_in_advice() -> String {
 
 fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
     let Wording { addr, timeout, .. } = wording();
-    let next = format!(
-        "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with {addr}; a slow \
-         link needs a longer {timeout}"
-    );
+    let next = if failures.values().any(NodeError::closes_connections) {
+        "a node does that at its limit of connections, by default 64 from one machine: end some programs here, let them \
+         share one client, or raise limits.max_connections_per_address. Behind a proxy, check that the node runs"
+            .into()
+    } else {
+        format!(
+            "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with {addr}; a slow \
+             link needs a longer {timeout}"
+        )
+    };
     Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", describe_failures(failures)), next)
 }
 

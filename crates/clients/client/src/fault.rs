@@ -42,6 +42,9 @@ pub enum Effect {
 pub const RECOVERED: &str =
     "`cluster recover` has replaced this cluster with a new one, which may lack the latest writes";
 
+/// The text of [`NodeError::Unreachable`] for a server that accepts a connection only to close it.
+pub(crate) const CLOSED_AT_ONCE: &str = "it closes the connection at once";
+
 /// Why a node cannot be used now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeError {
@@ -69,6 +72,11 @@ impl NodeError {
     /// Returns whether `cluster recover` has moved this node to a new cluster.
     pub(crate) fn is_recovered(&self) -> bool {
         matches!(self, NodeError::Foreign(Reason::ClusterRecovered, _))
+    }
+
+    /// Returns whether the server closes new connections, as a node does at its limit.
+    pub(crate) fn closes_connections(&self) -> bool {
+        matches!(self, NodeError::Unreachable(text) if text == CLOSED_AT_ONCE)
     }
 
     /// Returns whether a node of the login's own cluster has reported the login as revoked.

@@ -10,6 +10,8 @@ use rustls::{CertificateError, InvalidMessage};
 pub enum Cause {
     /// The connection timed out.
     NoAnswer,
+    /// The server has accepted the connection, and closed it without an answer.
+    Closed(String),
     /// The server does not speak TLS.
     NotTls,
     /// The server does not speak HTTP/2. A TLS server that is called without TLS looks like this, because its
@@ -29,8 +31,12 @@ pub enum Cause {
 pub fn cause(error: &(dyn Error + 'static)) -> Cause {
     let innermost = successors(Some(error), |error| (*error).source()).last().expect("it begins with one");
     let io = innermost.downcast_ref::<io::Error>();
-    if io.is_some_and(|error| error.kind() == io::ErrorKind::TimedOut) {
-        return Cause::NoAnswer;
+    match io.map(io::Error::kind) {
+        Some(io::ErrorKind::TimedOut) => return Cause::NoAnswer,
+        Some(io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof) => {
+            return Cause::Closed(innermost.to_string());
+        }
+        _ => {}
     }
 
     // `io::Error::source` skips the wrapped error, so the chain of sources does not include it.
@@ -52,6 +58,11 @@ fn cause_from_text(text: String) -> Cause {
         Cause::NotHttp2(text)
     } else if text.contains("received fatal alert") {
         Cause::Refused(text)
+    } else if ["connection closed", "connection reset", "broken pipe"]
+        .iter()
+        .any(|words| text.to_lowercase().contains(words))
+    {
+        Cause::Closed(text)
     } else {
         Cause::Other(text)
     }
@@ -64,7 +75,9 @@ impl fmt::Display for Cause {
             Cause::NotTls => rustls::Error::from(InvalidMessage::InvalidContentType).fmt(f),
             Cause::Untrusted(why) => rustls::Error::from(why.clone()).fmt(f),
             Cause::NoCertificate => rustls::Error::NoCertificatesPresented.fmt(f),
-            Cause::NotHttp2(text) | Cause::Refused(text) | Cause::Other(text) => f.write_str(text),
+            Cause::Closed(text) | Cause::NotHttp2(text) | Cause::Refused(text) | Cause::Other(text) => {
+                f.write_str(text)
+            }
         }
     }
 }

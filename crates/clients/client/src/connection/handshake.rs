@@ -20,7 +20,7 @@ use crate::connection::dropouts::Dropouts;
 use crate::connection::liveness::PING_INTERVAL;
 use crate::connection::network::{ConnectRequest, Network, SocketMeter};
 use crate::connection::node::{Node, WINDOW_BYTES};
-use crate::fault::{Effect, Fault, NodeError};
+use crate::fault::{CLOSED_AT_ONCE, Effect, Fault, NodeError};
 use crate::login::file::Login;
 
 /// How long a ping may wait behind data. A waiting request notices a dead node long before.
@@ -126,6 +126,7 @@ fn dial_error(cause: &Cause, why: String) -> NodeError {
                         that the cluster no longer trusts";
             NodeError::LockedOut(text.into())
         }
+        Cause::Closed(_) => NodeError::Unreachable(CLOSED_AT_ONCE.into()),
         Cause::NoAnswer | Cause::NoCertificate | Cause::Other(_) => NodeError::Unreachable(why),
     }
 }
