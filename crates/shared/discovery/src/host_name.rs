@@ -2,8 +2,7 @@
 //!
 //! - It is announced without probing. A successor that still hears its predecessor would otherwise rename
 //!   itself. So the caller must ask first whether another host has the name: see [`resolve`].
-//! - It is withdrawn without a goodbye. The successor may announce the same record, and some caches drop all
-//!   records of a name at a goodbye. The successor's announcement flushes the old record.
+//! - It is withdrawn with a goodbye. If other nodes announce the same record, they answer the next query.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -23,7 +22,7 @@ const SERVICE_TYPE: &str = "_rusty-kv-name._tcp.local.";
 /// Most addresses collected for one name.
 const RESOLVED_MAX: usize = 64;
 
-/// This node's announcement of a name. Drop it before [`Discovery::shutdown`], which would send a goodbye.
+/// This node's announcement of a name. Dropping it withdraws the name.
 pub struct HostName {
     mdns: Arc<MdnsState>,
     host: String,
@@ -45,6 +44,11 @@ impl HostName {
     /// Announces the name now and a second later, and answers queries from then on. Each address is used on
     /// the interfaces of its subnet. An empty list withdraws the name.
     pub fn announce(&self, addresses: &[IpAddr]) -> Result<(), Error> {
+        if addresses.is_empty() {
+            let withdrawal = self.mdns.daemon.unregister(&format!("{}.{SERVICE_TYPE}", self.instance));
+            return withdrawal.map(drop).map_err(|why| engine_error(&self.mdns.scope, why));
+        }
+
         let no_text: &[(&str, &str)] = &[];
         ServiceInfo::new(SERVICE_TYPE, &self.instance, &self.host, addresses, self.port, no_text)
             .and_then(|mut info| {

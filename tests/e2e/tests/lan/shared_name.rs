@@ -156,13 +156,12 @@ fn shared_address_is_served_but_no_boards_own() {
             assert!(text.contains("10.77.0.2") && !text.contains(&ADDRESS.to_string()), "{text}");
         }
 
-        // Stopping nodes must send no mDNS goodbye for the name. It would remove the record from the cache
-        // within a second, though other boards may announce it.
-        for node in &mut cluster.nodes {
+        // A stopping node says goodbye to the name, after which a cache may drop it within a second. The others still answer.
+        for node in &mut cluster.nodes[..2] {
             node.stop(Signal::TERM);
+            sleep(Duration::from_secs(2)).await;
+            assert_eq!(avahi.resolve(NAME), Ok(ADDRESS));
         }
-        sleep(Duration::from_secs(2)).await;
-        assert_eq!(avahi.resolve(NAME), Ok(ADDRESS));
     });
 }
 
