@@ -253,8 +253,9 @@ async fn days_albums_and_selections() {
     assert_eq!(names(&found), [".._/up.jpg", "empty.txt", "EMPTY-2.txt", "MISSING.txt"]);
     assert!(found[3][1].as_str().unwrap().ends_with("\n\nphotos/odd/gone.jpg\n"));
 
-    let key =
-        cluster.access_key("family", &["--role", "read", "--prefix", "photos/Rome/\u{e4}\u{1F4F7} 00"]).await;
+    let key = cluster
+        .access_key("family", &["--role", "read", "--prefix", "photos/Rome/\u{e4}\u{1F4F7} 00", "--literal"])
+        .await;
     let family = cluster.endpoints(&key).remove(0);
     let found = download(&family, &[("in", "photos/Rome/")]).await;
     assert_eq!(names(&found), album[..10]);

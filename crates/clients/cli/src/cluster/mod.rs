@@ -7,6 +7,7 @@
 //! - `lost_blobs`: downloads of blobs that may have no intact copy.
 
 pub mod connect;
+pub mod credentials;
 pub mod dropouts;
 pub mod folders;
 pub mod lost_blobs;

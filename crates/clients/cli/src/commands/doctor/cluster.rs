@@ -61,6 +61,7 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
         has_viewer_key: None,
         failing_receivers: Vec::new(),
         without_trash: Vec::new(),
+        too_wide_credentials: Vec::new(),
         unmatched_mirrors: Vec::new(),
         uncopied_buckets: Vec::new(),
         has_data: false,
@@ -95,7 +96,8 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
 
         let time = time_until(deadline).min(ANSWER_TIMEOUT);
         let mut keys = client.list(b"", b"", Some(1));
-        let (clocks, cameras, mirrors, receivers, access_keys, without_trash, first_page) = tokio::join!(
+        let too_wide = super::credentials::find_too_wide(client, &mut cluster.too_wide_credentials);
+        let (clocks, cameras, mirrors, receivers, access_keys, without_trash, first_page, _may_be_partial) = tokio::join!(
             unsynchronized_nodes(client, &survey, time),
             timeout(time, client.list_cameras()),
             timeout(time, client.list_mirrors()),
@@ -103,6 +105,7 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
             timeout(time, client.list_access_keys()),
             timeout(time, buckets_without_trash(client)),
             timeout(time, keys.next_page()),
+            timeout(time, too_wide),
         );
 
         cluster.unsynchronized = clocks;

@@ -208,6 +208,8 @@ pub struct ClusterFacts {
     pub failing_receivers: Vec<(u64, String)>,
     /// The buckets that have pictures, but no trash.
     pub without_trash: Vec<String>,
+    /// The credentials whose prefix is a folder's name, each with a longer name that it reaches too.
+    pub too_wide_credentials: Vec<(crate::cluster::credentials::Credential, Vec<u8>)>,
     /// A sentence for each mirror whose prefix has never matched a file.
     pub unmatched_mirrors: Vec<String>,
     /// The buckets that have files and no mirror.

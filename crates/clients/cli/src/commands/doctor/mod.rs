@@ -10,6 +10,7 @@
 
 mod checks;
 mod cluster;
+mod credentials;
 mod disk;
 mod facts;
 mod finding;

@@ -25,9 +25,12 @@ pub struct NewKey {
     /// write]
     #[arg(long, value_enum, default_value_t, hide_default_value = true)]
     pub role: KeyRole,
-    /// Allow only this bucket, or only its objects that begin with PATH
+    /// Allow only this bucket or folder
     #[arg(long, value_name = "BUCKET/PATH", value_parser = selector())]
     pub prefix: Option<Bytes>,
+    /// With --prefix: add no slash to PATH, and so allow all objects that begin with it
+    #[arg(long, requires = "prefix")]
+    pub literal: bool,
     /// Let the secret cross the network unencrypted, for a device that cannot use https; the secret then has
     /// 16 characters
     #[arg(long)]

@@ -12,7 +12,10 @@ use serde_json::json;
 pub use self::args::Key;
 use self::args::{KeyRole, NewKey, RevokeKey};
 use crate::{
-    cluster::connect::connect,
+    cluster::{
+        connect::connect,
+        credentials::{describe_grant, granted_prefix},
+    },
     input::settings::Settings,
     messages::ipv6_hint,
     operands::{access_key, did_you_mean},
@@ -44,11 +47,11 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
         KeyRole::Add => v1::AccessRole::Add,
         KeyRole::Write => v1::AccessRole::Write,
     };
-    let prefix = args.prefix.map(|prefix| normalize_prefix(prefix.0));
+    let given_prefix = args.prefix.map(|prefix| normalize_prefix(prefix.0)).unwrap_or_default();
     let request = v1::NewAccessKeyRequest {
         name: args.name,
         role: role.into(),
-        prefix: prefix.unwrap_or_default().into(),
+        prefix: granted_prefix(given_prefix.clone(), args.literal).into(),
         allow_http: args.allow_http,
     };
 
@@ -60,7 +63,7 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
 
     let printed = match &examples {
         None => console.object(&json::NewKey::from(&new_key)),
-        Some(examples) => show(&new_key, examples, console),
+        Some(examples) => show(&new_key, &given_prefix, examples, console),
     };
     ipv6_hint::show("http", &new_key.addresses, console).await;
 
@@ -123,12 +126,20 @@ impl Examples {
 }
 
 /// Prints the id and the secret of an access key, followed by example commands that use it.
-fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(), Error> {
+fn show(
+    new_key: &NewAccessKey,
+    given_prefix: &[u8],
+    examples: &Examples,
+    console: &Console,
+) -> Result<(), Error> {
     let id = clean(&new_key.key.id);
     console.data(format!("id      {id}\nsecret  {}\n", clean(&new_key.secret)).as_bytes())?;
     console.message(&format!(
         "the secret is not shown again; `rusty-kv key revoke {id}` revokes the access key"
     ));
+    if let Some(grant) = describe_grant(&new_key.key.prefix, given_prefix) {
+        console.message(&grant);
+    }
 
     let address = new_key.addresses.first().map_or(ADDRESS_PLACEHOLDER, String::as_str);
     if new_key.addresses.is_empty() {

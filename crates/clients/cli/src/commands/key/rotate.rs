@@ -50,7 +50,7 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
         if key.name == "page" {
             console.message("`rusty-kv page` prints a new link for browsers");
         }
-        show(&new_key, &examples, console)
+        show(&new_key, &new_key.key.prefix, &examples, console)
     };
     ipv6_hint::show("http", &new_key.addresses, console).await;
     let printed = printed.and_then(|()| console.finish());

@@ -29,9 +29,12 @@ pub struct NewToken {
     /// What the users may do [default: write]
     #[arg(long, value_enum, default_value_t, requires = "client", hide_default_value = true)]
     pub role: Role,
-    /// Allow only keys that begin with this
+    /// Allow only the keys in this folder
     #[arg(long, requires = "client", value_parser = selector())]
     pub prefix: Option<Bytes>,
+    /// With --prefix: add no slash to it, and so allow all keys that begin with it
+    #[arg(long, requires = "prefix")]
+    pub literal: bool,
     /// How long the token is valid: 24h, 30m, ... [default: 24h]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "24h", hide_default_value = true)]
     pub ttl: Option<Duration>,

@@ -7,7 +7,7 @@ use discovery::Peer;
 const HEADING: &str = "A new board without SSH";
 /// The options of `token new` that do not apply to a cloud-init token. Each option below must name them all,
 /// because clap drops a requirement that conflicts with a given option.
-const CONFLICTING_OPTIONS: [&str; 5] = ["client", "name", "role", "prefix", "uses"];
+const CONFLICTING_OPTIONS: [&str; 6] = ["client", "name", "role", "prefix", "literal", "uses"];
 const URL_BYTES: usize = 1024;
 const HOSTNAME_BYTES: usize = 63;
 

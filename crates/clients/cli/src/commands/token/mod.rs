@@ -13,7 +13,10 @@ pub use self::args::TokenCommand;
 use self::args::{NewToken, RevokeToken, Role};
 use self::cloud_init::CloudInit;
 use crate::{
-    cluster::connect::connect,
+    cluster::{
+        connect::connect,
+        credentials::{describe_grant, granted_prefix},
+    },
     commands::login::describe_logins,
     first_boot::{
         Admission, FirstBoot,
@@ -51,9 +54,11 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
         (true, Role::Write) => v1::ClientRole::Write,
         (true, Role::Admin) => v1::ClientRole::Admin,
     };
+    let given_prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
+    let prefix = granted_prefix(given_prefix.clone(), args.literal);
     let request = v1::NewTokenRequest {
         role: role.into(),
-        prefix: args.prefix.map(|prefix| prefix.0).unwrap_or_default().into(),
+        prefix: prefix.clone().into(),
         ttl_s,
         uses: args.uses.unwrap_or(0),
     };
@@ -67,7 +72,7 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
     let id = id_of(&response.token);
     if console.is_json() {
         console
-            .object(&json!({"token": response.token, "id": id}))
+            .object(&json_output::with("prefix", &prefix, json!({"token": response.token, "id": id})))
             .and_then(|()| console.finish())
             .map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
@@ -80,6 +85,9 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
     };
     console.data(line.as_bytes()).and_then(|()| console.finish()).map_err(with_revoke_hint(&id))?;
     console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
+    if let Some(grant) = describe_grant(&prefix, &given_prefix) {
+        console.message(&grant);
+    }
     Ok(Exit::Done)
 }
 

@@ -79,6 +79,7 @@ pub fn board(machine: MachineFacts) -> Facts {
         has_viewer_key: None,
         failing_receivers: Vec::new(),
         without_trash: Vec::new(),
+        too_wide_credentials: Vec::new(),
         unmatched_mirrors: Vec::new(),
         uncopied_buckets: Vec::new(),
         has_data: false,

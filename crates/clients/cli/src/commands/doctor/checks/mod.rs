@@ -8,6 +8,7 @@
 mod alert_mapping;
 mod alerts;
 mod cluster;
+mod credentials;
 mod failover;
 mod firewall;
 #[cfg(test)]
@@ -33,6 +34,7 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
         cluster::run_checks(facts),
         failover::run_checks(facts),
         receivers::run_checks(facts),
+        credentials::run_checks(facts),
         trash::run_checks(facts),
         mirrors::run_checks(facts),
     ];
