@@ -63,12 +63,13 @@ impl TableRecord for SavedCors {
         for SavedCors { bucket, rules, is_partial } in &table.records {
             let cors =
                 v1::BucketCors { bucket: bucket.clone(), rules: rules.iter().cloned().map(rule).collect() };
-            match target.client.restore_cors(cors, target.overwrite && !is_partial).await? {
+            match target.client.restore_cors(cors, target.overwrite.covers_bucket(bucket) && !is_partial).await? {
                 RestoreResult::Kept if *is_partial => target.progress.message(&format!(
                     "the bucket {bucket} has different CORS rules now, and keeps them, because only a part of it is restored"
                 )),
                 RestoreResult::Kept => target.progress.warn(&format!(
-                    "the bucket {bucket} has different CORS rules now; --overwrite replaces them"
+                    "the bucket {bucket} has different CORS rules now; {}",
+                    target.overwrite.advice()
                 )),
                 _ => restored_count += 1,
             }

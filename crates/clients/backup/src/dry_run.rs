@@ -37,7 +37,9 @@ impl Restorer<'_> {
                     {
                         Some(RestoreResult::Unchanged)
                     }
-                    Some(_) if self.overwrite => self.preview_write(record, true, report)?,
+                    Some(_) if self.overwrite.covers(&record.key) => {
+                        self.preview_write(record, true, report)?
+                    }
                     Some(_) => Some(RestoreResult::Kept),
                 };
                 if let Some(result) = result {

@@ -25,6 +25,7 @@ use transfer::{
 };
 
 use crate::{
+    overwrite::Overwrite,
     progress::{OutcomeSink, Progress, RestoreOutcome},
     record::{content_hash, hash_of, size_of},
     repository::FileKind,
@@ -36,7 +37,7 @@ use crate::{
 pub struct Exporter<'a> {
     plan: &'a RestorePlan,
     prefix: &'a [u8],
-    overwrite: bool,
+    overwrite: Overwrite<'a>,
     path: &'a Path,
     folder: Arc<Folder>,
     /// Detects at the end whether the folder has gone meanwhile, as when its disk was unplugged.
@@ -51,7 +52,7 @@ impl<'a> Exporter<'a> {
         plan: &'a RestorePlan,
         prefix: &'a [u8],
         path: &'a Path,
-        overwrite: bool,
+        overwrite: Overwrite<'a>,
     ) -> Result<Exporter<'a>, Error> {
         mounts::check_listed(path)?;
         let backup = mounts::resolve(plan.repository.dir());
@@ -98,7 +99,12 @@ impl<'a> Exporter<'a> {
         let mut bytes = 0_u64;
         for file in &self.plan.manifest.files {
             for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
-                let growth = growth_bytes(self.path, &record.key, size_of(&record), !self.overwrite);
+                let growth = growth_bytes(
+                    self.path,
+                    &record.key,
+                    size_of(&record),
+                    !self.overwrite.covers(&record.key),
+                );
                 bytes = bytes.saturating_add(growth);
             }
         }
@@ -109,7 +115,8 @@ impl<'a> Exporter<'a> {
     pub async fn preview_replacements(&self, outcomes: &mut dyn OutcomeSink) -> Result<(), Error> {
         for file in &self.plan.manifest.files {
             for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
-                if let Ok(LocalTarget::File(path)) = target_of(&record.key)
+                if self.overwrite.covers(&record.key)
+                    && let Ok(LocalTarget::File(path)) = target_of(&record.key)
                     && self.existing(&record, path).await == Ok(ExistingFile::Different)
                 {
                     outcomes.would_write(&record.key, true)?;
@@ -137,7 +144,9 @@ impl<'a> Exporter<'a> {
         };
         match self.existing(record, path.clone()).await? {
             ExistingFile::Same => return Ok(Some(RestoreOutcome::Unchanged(record))),
-            ExistingFile::Different if !self.overwrite => return Ok(Some(RestoreOutcome::Kept(record))),
+            ExistingFile::Different if !self.overwrite.covers(&record.key) => {
+                return Ok(Some(RestoreOutcome::Kept(record)));
+            }
             ExistingFile::Different | ExistingFile::Nothing => {}
         }
 

@@ -41,6 +41,7 @@ pub mod logins;
 mod logouts;
 pub mod loss;
 pub mod manifest;
+pub mod overwrite;
 pub mod policy_file;
 pub mod progress;
 pub mod prune;

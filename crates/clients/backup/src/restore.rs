@@ -22,6 +22,7 @@ use tokio::{
 
 use crate::{
     manifest::{self, Manifest},
+    overwrite::Overwrite,
     progress::{OutcomeSink, Progress, RestoreOutcome},
     record::{content_hash, hash_of, records_of},
     repository::{FileKind, Repository},
@@ -59,8 +60,7 @@ pub struct Restorer<'a> {
     pub manifest: &'a Manifest,
     /// Only keys that begin with this are restored.
     pub prefix: &'a [u8],
-    /// Whether to replace values and bucket rules that differ from the backup's.
-    pub overwrite: bool,
+    pub overwrite: Overwrite<'a>,
     /// Whether to restore old files even if a full bucket then deletes newer ones.
     pub evicts_newer: bool,
     /// Makes `buckets` only report what it would do. `keys` ignores this: a dry run calls `preview` instead.
@@ -135,10 +135,11 @@ impl Restorer<'_> {
                         bucket.name
                     ));
                 }
-                Some(_) if !self.overwrite => {
+                Some(_) if !self.overwrite.covers_bucket(&bucket.name) => {
                     self.progress.warn(&format!(
-                        "the bucket {} has different rules now; --overwrite replaces them",
-                        bucket.name
+                        "the bucket {} has different rules now; {}",
+                        bucket.name,
+                        self.overwrite.advice()
                     ));
                 }
                 _ => match loss_by(self.client, &buckets, &bucket.name, &wanted).await?.objects {
@@ -279,7 +280,8 @@ impl Restorer<'_> {
                     continue;
                 }
 
-                if self.overwrite
+                let overwrite = self.overwrite.covers(&record.key);
+                if overwrite
                     && let Some(existing) = lookup.find(&record.key).await?
                     && !has_hash(self.client, &existing, content_hash(&record).into()).await?
                 {
@@ -287,7 +289,12 @@ impl Restorer<'_> {
                 }
 
                 bytes += request_bytes(&record);
-                if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
+                // A request replaces all of its keys, or none.
+                if let Some(first) = batch.first()
+                    && (batch.len() == BATCH_RECORDS
+                        || bytes > BATCH_BYTES
+                        || self.overwrite.covers(&first.key) != overwrite)
+                {
                     bytes = request_bytes(&record);
                     self.send_batch(std::mem::take(&mut batch), &pacer, &mut tasks, &mut blobs, report)
                         .await?;
@@ -321,9 +328,8 @@ impl Restorer<'_> {
         blobs: &mut Vec<PendingBlob>,
         report: &mut dyn OutcomeSink,
     ) -> Result<(), Error> {
-        if batch.is_empty() {
-            return Ok(());
-        }
+        let Some(first) = batch.first() else { return Ok(()) };
+        let overwrite = self.overwrite.covers(&first.key);
 
         while tasks.len() >= BATCHES_MAX {
             if let Some(task_result) = tasks.join_next().await {
@@ -333,7 +339,6 @@ impl Restorer<'_> {
 
         let client = self.client.clone();
         let expiry_time = self.manifest.expiry_time;
-        let overwrite = self.overwrite;
         let pacer = pacer.clone();
         tasks.spawn(async move {
             let request = RestoreKeysRequest { records: batch.clone(), expiry_time, overwrite };
@@ -388,7 +393,7 @@ impl Restorer<'_> {
                 let header = Header {
                     record: Some(record.clone()),
                     expiry_time: self.manifest.expiry_time,
-                    overwrite: self.overwrite,
+                    overwrite: self.overwrite.covers(&record.key),
                 };
 
                 tasks.spawn(async move {

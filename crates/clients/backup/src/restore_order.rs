@@ -6,7 +6,7 @@
 
 use proto::v1::BackupRecord;
 
-use super::record::size_of;
+use super::{overwrite::Overwrite, record::size_of};
 use client::{Client, Error, Item, WallTime};
 use transfer::{
     eviction::{DatedFile, EvictingBuckets, IncomingFile, NEW},
@@ -29,7 +29,7 @@ impl RestoreOrder {
         prefix: &[u8],
         files: usize,
         records_of: impl AsyncFn(usize) -> Vec<BackupRecord>,
-        overwrites: bool,
+        overwrite: Overwrite<'_>,
         evicts_newer: bool,
     ) -> Result<RestoreOrder, Error> {
         let evicting = EvictingBuckets::find(client).await?;
@@ -49,7 +49,9 @@ impl RestoreOrder {
                 let Some(bucket) = evicting.bucket_of(&record.key, size_of(record)) else { continue };
                 let bytes = match lookup.find(&record.key).await? {
                     None => size_of(record),
-                    Some(existing) if overwrites && existing.meta.size < size_of(record) => {
+                    Some(existing)
+                        if overwrite.covers(&record.key) && existing.meta.size < size_of(record) =>
+                    {
                         size_of(record) - existing.meta.size
                     }
                     Some(_) => continue,

@@ -14,8 +14,10 @@ use crate::{
     history::{self, OlderBackup},
     logins::Login,
     manifest::Manifest,
+    overwrite::Overwrite,
     receivers::Receiver,
     repository::{ManifestName, OpenMode, Repository},
+    restore::wanted_records,
     retention::BackupSummary,
     table::RecordTable,
 };
@@ -93,6 +95,27 @@ impl RestorePlan {
             repository: Arc::new(repository),
             manifest,
         })
+    }
+
+    /// Returns what `--overwrite` means beside this prefix. If the backup has no key, folder or bucket of that
+    /// name, the prefix can only be meant literally.
+    pub async fn overwrite_for<'a>(&self, prefix: &'a [u8]) -> Overwrite<'a> {
+        if prefix.is_empty() || prefix.ends_with(b"/") {
+            return Overwrite::Everything;
+        }
+
+        let named = Overwrite::Named(prefix);
+        if self.manifest.buckets.iter().any(|bucket| named.covers_bucket(&bucket.name)) {
+            return named;
+        }
+        for file in &self.manifest.files {
+            // A damaged file may be the one with that name.
+            let Ok(records) = wanted_records(&self.repository, file, prefix).await else { return named };
+            if records.iter().any(|record| named.covers(&record.key)) {
+                return named;
+            }
+        }
+        Overwrite::Everything
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use proto::v1::FreezeResponse;
 
+use crate::overwrite::Overwrite;
 use crate::progress::Progress;
 use client::{Client, Error};
 
@@ -40,7 +41,7 @@ pub struct RestoreTarget<'a> {
     pub origin: &'a str,
     /// The time of the newest backup that the restore draws on. Later revocations are unknown.
     pub known_until: &'a str,
-    pub overwrite: bool,
+    pub overwrite: Overwrite<'a>,
     pub progress: &'a dyn Progress,
 }
 

@@ -397,7 +397,7 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
     assert!(!restore("", "").contains("continue?"), "nothing differs");
 
     write(b"new");
-    let said = user.terminal(&node.addr, "restore b --overwrite --prefix photos/rome", "n\n", 1);
+    let said = user.terminal(&node.addr, "restore b --overwrite --prefix photos/ro", "n\n", 1);
     assert!(
         said.contains("photos/rome-edited/ (1 file)") && said.contains("photos/rome/ (12 files)"),
         "{said}"
@@ -409,6 +409,32 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
 
     assert!(!restore("--yes", "").contains("continue?"));
     assert_eq!(node.value(b"photos/rome-edited/1").unwrap(), b"old");
+}
+
+#[test]
+fn overwrite_replaces_only_the_named_key_and_folder() {
+    let user = User::new("named");
+    let node = Fake::start();
+    let keys = ["photos/ann", "photos/ann.jpg", "photos/ann/1", "photos/anna/1"];
+    let write = |value: &[u8]| keys.iter().for_each(|key| node.insert(key.as_bytes(), value));
+    let restored = || keys.map(|key| node.value(key.as_bytes()).unwrap() == b"old"[..]);
+    write(b"old");
+    run(&user, &node, &["backup"], 0);
+
+    write(b"new");
+    let (listed, _) =
+        run(&user, &node, &["restore", "--overwrite", "--prefix", "photos/ann", "--dry-run"], 1);
+    let listed = String::from_utf8(listed).unwrap();
+    assert!(
+        listed.contains("would replace photos/ann/1") && !listed.contains("replace photos/anna"),
+        "{listed}"
+    );
+    let (_, said) = run(&user, &node, &["restore", "--overwrite", "--prefix", "photos/ann"], 1);
+    assert!(said.contains("2 kept with a different value: --overwrite replaces only"), "{said}");
+    assert_eq!(restored(), [true, false, true, false]);
+
+    run(&user, &node, &["restore", "--overwrite", "--prefix", "photos/an"], 0);
+    assert_eq!(restored(), [true; 4]);
 }
 
 #[test]

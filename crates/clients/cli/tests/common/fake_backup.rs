@@ -97,14 +97,20 @@ impl backup_server::Backup for Service {
     }
 
     async fn restore_keys(&self, request: Request<v1::RestoreKeysRequest>) -> Reply<v1::RestoreKeysResponse> {
+        let v1::RestoreKeysRequest { records, overwrite, .. } = request.into_inner();
         let restore = |record: v1::BackupRecord| {
             if !record.hash.is_empty() {
                 return RestoreResult::BytesWanted as i32;
             }
-            self.0.data.lock().unwrap().insert(record.key.into(), (Default::default(), record.value.into()));
+            let mut data = self.0.data.lock().unwrap();
+            if !overwrite && data.get(&record.key[..]).is_some_and(|(_, value)| value[..] != record.value[..])
+            {
+                return RestoreResult::Kept as i32;
+            }
+            data.insert(record.key.into(), (Default::default(), record.value.into()));
             RestoreResult::Done as i32
         };
-        let results = request.into_inner().records.into_iter().map(restore).collect();
+        let results = records.into_iter().map(restore).collect();
         Ok(Response::new(v1::RestoreKeysResponse { results }))
     }
 

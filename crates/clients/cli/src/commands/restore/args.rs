@@ -20,6 +20,7 @@ pub struct Restore {
     pub number: Option<u64>,
     /// Replace keys whose values differ from the backup; by default they are kept and listed
     ///
+    /// If --prefix is the name of a key or a folder, only those are replaced, and no longer names.
     /// A bucket that is restored as a whole also gets the backup's retention and CORS rules.
     #[arg(long)]
     pub overwrite: bool,

@@ -1,5 +1,4 @@
-//! Asks before `--overwrite` replaces anything. The question names the folders, because the prefix
-//! `photos/rome` also matches `photos/rome-edited/`.
+//! Asks before `--overwrite` replaces anything. The question names the folders that are affected.
 
 use std::io::{IsTerminal as _, stderr, stdin};
 

@@ -23,7 +23,7 @@ impl RestoreRun<'_> {
             repository: self.plan.repository.clone(),
             manifest: &self.plan.manifest,
             prefix: self.prefix,
-            overwrite: self.args.overwrite,
+            overwrite: self.overwrite,
             evicts_newer: self.args.evict_newer,
             dry_run: self.args.dry_run,
             room_timeout,
@@ -57,7 +57,7 @@ impl RestoreRun<'_> {
             client: restorer.client,
             origin: &plan.manifest.cluster_id,
             known_until: &plan.known_until,
-            overwrite: self.args.overwrite,
+            overwrite: self.overwrite,
             progress: &*restorer.progress,
         };
 

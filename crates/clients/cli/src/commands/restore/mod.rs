@@ -10,7 +10,7 @@ mod tally;
 
 use std::{path::Path, time::Instant};
 
-use backup::{export::Exporter, restore_plan::RestorePlan};
+use backup::{export::Exporter, overwrite::Overwrite, restore_plan::RestorePlan};
 use client::Error;
 use tokio::task::spawn_blocking;
 
@@ -33,6 +33,7 @@ struct RestoreRun<'a> {
     args: &'a Restore,
     plan: &'a RestorePlan,
     prefix: &'a [u8],
+    overwrite: Overwrite<'a>,
     console: &'a Console,
     /// The progress bar. It is hidden until writing begins, so that it does not disturb the confirmation.
     bar: FilesBar,
@@ -65,6 +66,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         args: &args,
         plan: &plan,
         prefix,
+        overwrite: if args.overwrite { plan.overwrite_for(prefix).await } else { Overwrite::Nothing },
         console,
         bar: FilesBar::hidden(),
         started_at: Instant::now(),
@@ -106,7 +108,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
 impl RestoreRun<'_> {
     /// Writes the keys as plain files into `folder`, after asking the user if that is needed.
     async fn write_to_folder(&mut self, folder: &Path, settings: &Settings) -> Result<RestoreEnd, Error> {
-        let exporter = Exporter::open(self.plan, self.prefix, folder, self.args.overwrite)?;
+        let exporter = Exporter::open(self.plan, self.prefix, folder, self.overwrite)?;
         if let Some(guard) = guard_for(folder, async || connect(settings).await.ok()).await {
             guard.check_job(exporter.new_bytes().await)?;
         }

@@ -97,7 +97,7 @@ impl RestoreRun<'_> {
             }
         };
         add(report.unchanged.files, "unchanged");
-        add(report.kept, "kept with a different value: --overwrite replaces them");
+        add(report.kept, &format!("kept with a different value: {}", self.overwrite.advice()));
         add(report.too_old, "too old for their bucket");
         add(report.failed, "failed (see above)");
         text.push_str(&self.other_records());
