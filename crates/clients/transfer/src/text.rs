@@ -57,6 +57,15 @@ pub fn clean(text: &str) -> String {
     escape(text.as_bytes())
 }
 
+/// Joins the first ten names, and counts the others, so that the text stays a line.
+pub fn first_few(names: &[String], separator: &str) -> String {
+    const NAMED_MAX: usize = 10;
+    match names.split_at_checked(NAMED_MAX) {
+        Some((named, others @ [_, ..])) => format!("{} and {} more", named.join(separator), others.len()),
+        _ => names.join(separator),
+    }
+}
+
 /// Formats a count with its noun: `1 byte`, `2 bytes`.
 pub fn counted(n: u64, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })

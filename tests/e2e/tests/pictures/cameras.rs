@@ -86,6 +86,55 @@ async fn printed_settings_work() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
+async fn removal_revokes_what_may_write_only_in_the_folder() {
+    let cluster = Cluster::new("pictures-camera-stolen", 1, Discovery::Mdns).closed().await;
+    let token = |name: &str, options: &[&str]| {
+        let mut made = objects(&cluster, &[&["token", "new", "--client", "--name", name], options].concat());
+        made.remove(0)
+    };
+    let log_in = |name: &str, options: &[&str]| {
+        let home = cluster.path().join(name);
+        fs::create_dir(&home).unwrap();
+        let user = Program::cli(&cluster, &home);
+        user.run_ok(&["login", token(name, options)["token"].as_str().unwrap()]);
+        user
+    };
+
+    for camera in ["garden", "garden2"] {
+        cluster.cli(&["camera", "add", camera], 0);
+        cluster.cli(&["set", &format!("cams/{camera}/1"), "picture"], 0);
+    }
+    let pi = log_in("pi", &["--prefix", "cams/garden", "--uses", "1"]);
+    let viewer = log_in("viewer", &["--prefix", "cams/garden", "--role", "read"]);
+    let laptop = log_in("laptop", &["--prefix", "cams/garden", "--literal", "--uses", "1"]);
+    assert_eq!(token("spare", &["--prefix", "cams/garden"])["prefix"], "cams/garden/");
+    cluster.cli(&["key", "new", "webcam", "--prefix", "cams/garden/now"], 0);
+
+    // Only the literal prefix reaches the neighbour, and `doctor` says so.
+    pi.run_ok(&["get", "cams/garden/1"]);
+    assert!(!pi.run(&["get", "cams/garden2/1"]).status.success());
+    laptop.run_ok(&["get", "cams/garden2/1"]);
+    let report = String::from_utf8(cluster.command(&["doctor"]).stdout).unwrap();
+    assert_eq!(report.matches("also reaches").count(), 1, "{report}");
+    assert!(report.contains("the login laptop") && report.contains("cams/garden2/"), "{report}");
+
+    cluster.cli(&["camera", "remove", "garde"], 1);
+    let removal = objects(&cluster, &["camera", "remove", "garden"]).remove(0);
+    let names = |field: &str| -> Vec<Value> {
+        removal[field].as_array().unwrap().iter().map(|credential| credential["name"].clone()).collect()
+    };
+    assert_eq!(names("revoked"), ["spare", "pi", "webcam"]);
+    assert!(names("wider").contains(&json!("laptop")), "{removal}");
+
+    assert!(!pi.run(&["get", "cams/garden/1"]).status.success());
+    for user in [viewer, laptop] {
+        user.run_ok(&["get", "cams/garden/1"]);
+    }
+    assert_eq!(objects(&cluster, &["key", "list"]).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
 async fn restore_brings_back_all_but_removed_cameras() {
     let old = cluster("pictures-camera-old").await;
     let dir = old.path().join("backups").to_string_lossy().into_owned();

@@ -36,7 +36,7 @@
 //! | `trash empty` | one `{"result": "done", "files", "bytes"}` |
 //! | `camera add` | one `NewCamera` |
 //! | `camera list` | one `Camera` per line |
-//! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
+//! | `camera remove` | one `{"result": "done" or "absent", "name", "revoked", "wider"}`; the last two list credentials as `{"kind", "id", "name"}` |
 //! | `notify add`, `heartbeat` | one `{"result": "done", "id", "existed"}` |
 //! | `notify list` | one `Receiver` per line |
 //! | `notify remove` | one `{"result": "done" or "absent", "id"}`; `id` is null with `absent` |
@@ -62,7 +62,7 @@
 //! | `can-stop` | one `{"can_stop", "why", "node_id", "name"}`; `why` is a list of sentences, empty if the node can be stopped; `node_id` is absent if no node has this name |
 //! | `cluster create` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id", "token", "token_id"}`; the token, for other boards, is present only with `done` |
 //! | `cluster join` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id"}` |
-//! | `token new` | one `{"token", "id"}`; with `--cloud-init` also `"user_data"`, the text of the file |
+//! | `token new` | one `{"token", "id", "prefix"}`; with `--cloud-init`, `"user_data"`, the text of the file, in place of the prefix |
 //! | `token show` | one `{"id", "for", "prefix" or "prefix_b64", "left_s", "uses_left", "name"}` per line; `name` is absent unless one was given; `for` is `board`, `read`, `write` or `admin` |
 //! | `login` | one `{"result": "done", "cluster_name", "cluster_id", "role", "path"}` |
 //! | `login list` | one `Login` per line |

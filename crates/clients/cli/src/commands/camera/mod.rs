@@ -5,6 +5,7 @@
 
 mod args;
 mod json;
+mod remove;
 
 pub(super) mod setup;
 
@@ -14,7 +15,7 @@ use proto::v1;
 use serde_json::json;
 
 pub use self::args::Camera;
-use self::args::{AddCamera, RemoveCamera, SetCamera};
+use self::args::{AddCamera, SetCamera};
 pub use self::json::NewCamera;
 use crate::{
     cluster::connect::connect,
@@ -39,7 +40,7 @@ pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Res
         Camera::Add(args) => add(args, settings, console).await,
         Camera::List => list(settings, console).await,
         Camera::Set(args) => set(args, settings, console).await,
-        Camera::Remove(args) => remove(args, settings, console).await,
+        Camera::Remove(args) => remove::remove(args, settings, console).await,
     }
 }
 
@@ -171,32 +172,4 @@ fn describe_watch(name: &str, silent_after_s: u64) -> String {
 
 fn report_absent(name: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name)))
-}
-
-/// Removes a camera, and points out other access keys for its folder that can still write.
-async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let client = connect(settings).await?;
-    let was_there = client.remove_camera(&args.name).await?;
-    console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
-    if !was_there {
-        return Ok(report_absent(&args.name, console));
-    }
-
-    let name = clean(&args.name);
-    let folder = format!("{BUCKET}/{name}/");
-    console.message(&format!(
-        "removed the camera {name} and revoked its access key; its pictures stay in {folder}, but lose their \
-         share: a full bucket now deletes them by age alone"
-    ));
-
-    // A camera whose folder was adopted may still use its earlier access key. This is only a hint.
-    for key in client.list_access_keys().await.unwrap_or_default() {
-        if key.prefix == folder.as_bytes() && key.role() != v1::AccessRole::Read {
-            let id = clean(&key.id);
-            console.message(&format!(
-                "another access key can still store files there: `rusty-kv key revoke {id}`"
-            ));
-        }
-    }
-    Ok(Exit::Done)
 }

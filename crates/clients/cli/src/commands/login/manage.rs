@@ -14,13 +14,10 @@ use crate::{
         console::Console,
         escape::escape,
         quote::quote,
-        text::{clean, counted, table, timestamp},
+        text::{clean, counted, first_few, table, timestamp},
     },
 };
 use client::{Error, Kind};
-
-/// The most logins that one message names.
-const NAMED_MAX: usize = 10;
 
 const UNLISTED: &str = "a login from an earlier version is listed once it has been used";
 
@@ -153,15 +150,10 @@ fn matching_logins<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Logi
     if valid.is_empty() { revoked.pop().into_iter().collect() } else { valid }
 }
 
-/// Formats logins as `laptop (ID), me@desk (ID)`. Those beyond `NAMED_MAX` are only counted.
+/// Formats logins as `laptop (ID), me@desk (ID)`. Of many, only the first few are named.
 pub fn describe_logins(logins: &[&v1::Login]) -> String {
-    let each =
-        logins.iter().take(NAMED_MAX).map(|login| format!("{} ({})", clean(&login.name), login_id(login.id)));
-    let text = each.collect::<Vec<_>>().join(", ");
-    match logins.len().saturating_sub(NAMED_MAX) {
-        0 => text,
-        more => format!("{text} and {more} more"),
-    }
+    let each = logins.iter().map(|login| format!("{} ({})", clean(&login.name), login_id(login.id)));
+    first_few(&each.collect::<Vec<_>>(), ", ")
 }
 
 #[cfg(test)]
