@@ -160,7 +160,7 @@ impl Connection {
                 if self.state.user.is_some() {
                     self.log_out();
                 }
-                self.login.user(id);
+                self.login.user(&session, id).await?;
                 Reply::new(331, "Password required")
             }
             Command::Pass(_) if self.state.user.is_some() => Reply::new(230, "Already logged in"),

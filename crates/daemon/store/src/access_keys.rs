@@ -93,6 +93,13 @@ impl Keyring {
         Ok(key.inspect(|key| self.record_use(key)))
     }
 
+    /// Logs that the client at `from` has sent the secret of `key` unencrypted, which that key does not allow.
+    /// Returns the advice for the client.
+    pub fn report_exposed(&self, key: &AccessKey, from: IpAddr) -> String {
+        self.store.verifier.log_exposed(key, from);
+        format!("Others may have read its secret now: replace it with `rusty-kv key rotate {}`", key.id)
+    }
+
     /// Records that a client has authenticated with `key`, without waiting. [`Keyring::verify`] and
     /// [`Keyring::handle`] do so themselves.
     pub fn record_use(&self, key: &AccessKey) {

@@ -51,6 +51,17 @@ impl SecretVerifier {
         verdict == SecretMatch::Right
     }
 
+    /// Logs that the secret of `key` has crossed the network unencrypted.
+    pub(crate) fn log_exposed(&self, key: &AccessKey, from: IpAddr) {
+        if self.claim_log_slot(&key.id, Instant::now()) {
+            log::warn!(
+                access_key = key.id.as_str(), name = key.name.as_str(), address:% = from;
+                "a client sent a secret unencrypted, and was refused; others may have read it, so replace it \
+                 with `rusty-kv key rotate ID`"
+            );
+        }
+    }
+
     /// Returns whether this access key may be logged now, and if so, begins a new `LOG_PERIOD` for it.
     fn claim_log_slot(&self, id: &str, now: Instant) -> bool {
         let mut last_logged = self.last_logged.lock().unwrap();

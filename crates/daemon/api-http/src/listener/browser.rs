@@ -26,7 +26,7 @@ use serde::Serialize;
 use store::{Access, AccessKey, Keyring, Principal};
 use tokio::time::timeout;
 
-use super::server::{ClientConnection, HttpServer, unauthenticated};
+use super::server::{ClientConnection, HttpServer, OWN_PAGES, may_ask_for_password};
 use crate::{
     body::RequestBody,
     errors::to_s3,
@@ -203,12 +203,12 @@ impl HttpServer {
     ) -> Result<Response<Body>, S3Error> {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if !is_read || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
-            return Err(unauthenticated(client, &self.require_access_keys(client).await?));
+            return Err(self.unauthenticated(client, request.uri().path()).await?);
         }
 
         let keyring = self.store.keyring(client.from).await.map_err(to_s3)?;
         let Ok(BrowserSession { key, .. }) = self.session(&keyring, client, request.headers()).await else {
-            return Err(unauthenticated(client, &self.require_access_keys(client).await?));
+            return Err(self.unauthenticated(client, request.uri().path()).await?);
         };
 
         let mut response = plain::respond(&self.s3, keyring.handle(key), request).await?;
@@ -266,7 +266,7 @@ async fn not_logged_in(keyring: &Keyring, client: ClientConnection) -> Result<Pa
     if keys.is_empty() {
         return Ok(PageError::new(ErrorCode::Login, "there is no access key yet"));
     }
-    if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
+    if !may_ask_for_password(client, &keys, OWN_PAGES) {
         return Ok(use_https());
     }
     Ok(PageError::new(ErrorCode::Login, "log in to see the pictures"))

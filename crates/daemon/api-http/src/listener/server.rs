@@ -23,7 +23,7 @@ use hyper::{
 };
 use node::access::web::authority::{HttpsCertificate, authority};
 use s3s::{Body, S3Error, s3_error};
-use store::{AccessKey, Keyring, Store};
+use store::{AccessKey, AccessRole, Keyring, Store};
 
 use super::{
     queue::{BodyWithPermit, RequestPermit, RequestQueue},
@@ -35,7 +35,10 @@ use crate::{
     cors,
     errors::{to_s3, with_status},
     page::{self, WebPage},
-    parse::auth_header::{ClaimedAuth, is_from_foreign_page},
+    parse::{
+        auth_header::{ClaimedAuth, is_from_foreign_page},
+        percent::decoded,
+    },
     plain,
     responses::{harden, identify, refusal, text_response},
     s3::{self, S3Service},
@@ -47,7 +50,7 @@ This is rusty-kv, which keeps files on several boards.
 A file is at /BUCKET/PATH. The user name is the id of an access key, and the password is its secret.
 S3 clients use this address too, with the same id and secret.";
 /// The path prefix of the node's own pages and calls. No bucket can be named `-`.
-const OWN_PAGES: &str = "/-/";
+pub(super) const OWN_PAGES: &str = "/-/";
 const ROOT_CERTIFICATE: &str = "/-/ca.crt";
 
 /// The state that all connections share.
@@ -201,12 +204,13 @@ impl HttpServer {
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let is_foreign = is_from_foreign_page(request.headers());
+        let uri = request.uri().clone();
         match s3::SignedForm::read(request).await? {
             Some(form) => form.store(&self.keyring(client).await?, uploader).await,
             None if is_foreign => Err(cross_origin_error()),
             None => {
                 self.check_serving()?;
-                Ok(refusal(unauthenticated(client, &self.require_access_keys(client).await?), false))
+                Ok(refusal(self.unauthenticated(client, uri.path()).await?, false))
             }
         }
     }
@@ -265,11 +269,11 @@ impl HttpServer {
             _ => self.store.keyring(client.from).await,
         };
         let keyring = keyring.map_err(to_s3)?;
-        let key = self.verify(&keyring, client, &id, &secret).await?;
+        let key = self.verify(&keyring, client, path, &id, &secret).await?;
 
         // The sender is identified first, so that a camera that is refused for using http is recorded too.
         uploader.identify(&key);
-        check_encryption(client, &key)?;
+        check_encryption(&keyring, client, &key)?;
 
         let Some(wait) = plain::Wait::of(&request)? else {
             return plain::respond(&self.s3, keyring.handle(key), request).await;
@@ -306,10 +310,7 @@ impl HttpServer {
     }
 
     /// Returns all access keys, possibly stale. Fails if the cluster has none.
-    pub(super) async fn require_access_keys(
-        &self,
-        client: ClientConnection,
-    ) -> Result<Vec<AccessKey>, S3Error> {
+    async fn require_access_keys(&self, client: ClientConnection) -> Result<Vec<AccessKey>, S3Error> {
         let keys = self.store.local_keyring().all().await.map_err(to_s3)?;
         if !keys.is_empty() {
             return Ok(keys);
@@ -328,7 +329,26 @@ impl HttpServer {
         ))
     }
 
-    /// Returns the access key `id`, if the secret is right and the key may be used on this connection.
+    /// Returns, as `Ok`, the error for a client that wants `path` without valid credentials.
+    pub(super) async fn unauthenticated(
+        &self,
+        client: ClientConnection,
+        path: &str,
+    ) -> Result<S3Error, S3Error> {
+        if !may_ask_for_password(client, &self.require_access_keys(client).await?, path) {
+            return Ok(s3_error!(
+                AccessDenied,
+                "use https; over http, others in the network could read the password. For a device whose key allows \
+                 http, check the bucket in its URL"
+            ));
+        }
+
+        let message = "an access key is needed: its id as user name, its secret as password";
+        Ok(with_status(StatusCode::UNAUTHORIZED, "Unauthorized", message))
+    }
+
+    /// Authenticates a call of the page. Returns the access key `id`, if the secret is right and the key may be
+    /// used on this connection.
     pub(super) async fn authenticate(
         &self,
         keyring: &Keyring,
@@ -336,8 +356,8 @@ impl HttpServer {
         id: &str,
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
-        let key = self.verify(keyring, client, id, secret).await?;
-        check_encryption(client, &key)?;
+        let key = self.verify(keyring, client, OWN_PAGES, id, secret).await?;
+        check_encryption(keyring, client, &key)?;
         Ok(key)
     }
 
@@ -346,11 +366,12 @@ impl HttpServer {
         &self,
         keyring: &Keyring,
         client: ClientConnection,
+        path: &str,
         id: &str,
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
         let Some(key) = keyring.verify(id, secret, client.from).await.map_err(to_s3)? else {
-            let mut refusal = unauthenticated(client, &self.require_access_keys(client).await?);
+            let mut refusal = self.unauthenticated(client, path).await?;
             if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
                 refusal.set_message(
                     "the user or the password is wrong; they are the id and the secret of an access key",
@@ -363,14 +384,15 @@ impl HttpServer {
 }
 
 /// Fails if the connection is not private, unless the access key allows http.
-fn check_encryption(client: ClientConnection, key: &AccessKey) -> Result<(), S3Error> {
+fn check_encryption(keyring: &Keyring, client: ClientConnection, key: &AccessKey) -> Result<(), S3Error> {
     if client.is_private() || key.allow_http {
         return Ok(());
     }
     Err(s3_error!(
         AccessDenied,
-        "this access key is not for http, where everybody can read its secret: use https, or make a key \
-         with --allow-http for a device that cannot"
+        "this access key is not for http: use https, or make a key with --allow-http for a device that \
+         cannot. {}",
+        keyring.report_exposed(key, client.from)
     ))
 }
 
@@ -382,41 +404,54 @@ fn cross_origin_error() -> S3Error {
     s3_error!(AccessDenied, "cross-origin requests may not change anything")
 }
 
-/// Builds the error for an unauthenticated client.
+/// Returns whether a client that wants `path` may be asked for its password.
 ///
-/// After a 401, a browser asks for the password and sends it. So if others could read the password, the
-/// client gets a 403 that points to https. But cameras that know only http also wait for the 401, so it is
-/// sent once any access key allows http.
-pub(super) fn unauthenticated(client: ClientConnection, keys: &[AccessKey]) -> S3Error {
-    if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
-        return s3_error!(
-            AccessDenied,
-            "use https; over http, others in the network could read the password"
-        );
-    }
-
-    let message = "an access key is needed: its id as user name, its secret as password";
-    with_status(StatusCode::UNAUTHORIZED, "Unauthorized", message)
+/// After a 401, a browser or `wget` sends whatever password it has. But cameras that know only http also wait
+/// for the 401. So where others could read the password, it is asked for only if an access key that allows http
+/// is of use there. That is judged by the bucket, because the folder would tell a guest the cameras' names.
+pub(super) fn may_ask_for_password(client: ClientConnection, keys: &[AccessKey], path: &str) -> bool {
+    let name = decoded(path.trim_start_matches('/')).unwrap_or_default();
+    let bucket = format!("{}/", name.split('/').next().unwrap_or_default());
+    let is_of_use = |key: &AccessKey| match path {
+        "/" => true,
+        _ if path.starts_with(OWN_PAGES) => key.role != AccessRole::Add,
+        _ => key.prefix.starts_with(bucket.as_bytes()) || bucket.as_bytes().starts_with(&key.prefix),
+    };
+    client.is_private() || keys.iter().any(|key| key.allow_http && is_of_use(key))
 }
 
 #[cfg(test)]
 mod tests {
-    use store::{AccessRole, fixture::access_key};
+    use store::fixture::access_key;
 
     use super::*;
 
     #[test]
-    fn nobody_is_asked_for_a_password_that_others_could_read() {
-        let key = |allow_http| AccessKey { allow_http, ..access_key(AccessRole::Add, "") };
-        let status = |from: &str, is_encrypted, keys: &[AccessKey]| {
+    fn a_password_that_others_could_read_is_asked_for_only_where_it_could_be_accepted() {
+        let paths = [
+            "/",
+            "/cams/front/1.jpg",
+            "/c%61ms/nobody/",
+            "/cams",
+            "/cams2/1.jpg",
+            "/photos/1.jpg",
+            "/-/state",
+        ];
+        let asked = |from: &str, is_encrypted, keys: &[AccessKey]| -> Vec<&str> {
             let client = ClientConnection { from: from.parse().unwrap(), is_encrypted };
-            unauthenticated(client, keys).status_code().unwrap()
+            paths.into_iter().filter(|path| may_ask_for_password(client, keys, path)).collect()
         };
+        let key = |role, prefix, allow_http| AccessKey { allow_http, ..access_key(role, prefix) };
+        let owner = key(AccessRole::Write, "", false);
+        let camera = key(AccessRole::Add, "cams/front/", true);
+        let frame = key(AccessRole::Read, "photos/", true);
 
         let laptop = "192.168.1.9";
-        assert_eq!(status(laptop, false, &[key(false)]), StatusCode::FORBIDDEN);
-        assert_eq!(status(laptop, false, &[key(false), key(true)]), StatusCode::UNAUTHORIZED);
-        assert_eq!(status(laptop, true, &[key(false)]), StatusCode::UNAUTHORIZED);
-        assert_eq!(status("127.0.0.1", false, &[key(false)]), StatusCode::UNAUTHORIZED);
+        assert_eq!(asked(laptop, false, std::slice::from_ref(&owner)), [""; 0]);
+        assert_eq!(asked(laptop, false, &[owner.clone(), camera]), paths[..4]);
+        assert_eq!(asked(laptop, false, &[owner, frame]), ["/", "/photos/1.jpg", "/-/state"]);
+        assert_eq!(asked(laptop, false, &[key(AccessRole::Write, "", true)]), paths);
+        assert_eq!(asked(laptop, true, &[]), paths);
+        assert_eq!(asked("127.0.0.1", false, &[]), paths);
     }
 }
