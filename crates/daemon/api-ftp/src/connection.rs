@@ -25,6 +25,7 @@ use crate::{
     data::DataPort,
     error::FtpError,
     list_format,
+    listing::PAGE_ENTRIES_MAX,
     login::Login,
     lookup, modify,
     paths::FtpPath,
@@ -234,8 +235,12 @@ impl Connection {
                 Reply::new(211, format!("Logged in as {}", self.user()?.key.id))
             }
             Command::Stat(path) => {
-                let listing =
+                let (listing, pages) =
                     lookup::list(session, self.user()?, self.resolve(&path)?, ListFormat::Long).await?;
+                if pages.has_more() {
+                    let why = format!("STAT lists at most {PAGE_ENTRIES_MAX} entries; use LIST or MLSD");
+                    return Err(FtpError::new(550, why));
+                }
                 Reply::new(
                     213,
                     format!("Status\n{}End", list_format::listing(ListFormat::Long, &[], &listing, now())),
@@ -385,14 +390,24 @@ impl Connection {
         self.control.abortable(port.open()).await
     }
 
-    /// Sends a listing. If the lookup fails, the data port remains for the next command.
+    /// Sends a listing, page by page. If the first lookup fails, the data port remains for the next command.
     async fn list(&mut self, format: ListFormat, path: &str) -> Result<(), FtpError> {
-        let listing = lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
-        let text = list_format::listing(format, &self.state.facts, &listing, now());
+        let (mut page, mut pages) =
+            lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
 
         let port = self.state.data_port.take();
         let mut data = self.open_data(port, "Sending the listing").await?;
-        let sending = async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
+        let facts = &self.state.facts;
+        let sending = async {
+            loop {
+                let text = list_format::listing(format, facts, &mem::take(&mut page), now());
+                send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken())?;
+                if !pages.has_more() {
+                    return Ok(());
+                }
+                page = pages.next().await?;
+            }
+        };
         self.control.abortable(sending).await
     }
 

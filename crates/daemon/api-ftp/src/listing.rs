@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use store::{Head, View, WallTime, visible};
+use store::{Handle, Head, View, WallTime, visible};
 
 use crate::{paths::is_name, session_files::SentFile};
 
-/// The most entries that are read for a listing, which is built in memory. Further ones are omitted.
-const LISTED_MAX: usize = 20_000;
+/// The most entries of a folder that are in memory at once. A longer listing is read in several pages.
+pub const PAGE_ENTRIES_MAX: usize = 20_000;
 
 /// The attributes of a file or a folder that a listing shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,26 +41,63 @@ impl From<&SentFile> for EntryFacts {
     }
 }
 
-/// Lists the files and subfolders of `folder`, which ends with a slash. If `folder` is `""`, lists the
-/// buckets.
-pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
+/// The listing of one folder, page by page. No entry is in two pages.
+pub struct Pages {
+    store: Handle,
+    folder: Vec<u8>,
+    /// The key at which the stored entries continue; `None` once all are read.
+    start: Option<Vec<u8>>,
+    /// The session's own entries that no page has had so far. They join the last page.
+    own: Listing,
+}
+
+impl Pages {
+    /// Begins to list `folder`, which ends with a slash or is `""`. Without `with_stored`, only `own` is listed.
+    pub fn new(store: Handle, folder: Vec<u8>, with_stored: bool, own: Listing) -> Pages {
+        Pages { store, folder, start: with_stored.then(Vec::new), own }
+    }
+
+    /// Returns whether another page follows the one that `next` has returned.
+    pub fn has_more(&self) -> bool {
+        self.start.is_some()
+    }
+
+    pub async fn next(&mut self) -> store::Result<Listing> {
+        let mut page = Listing::new();
+        if let Some(start) = self.start.clone() {
+            let folder = self.folder.clone();
+            (page, self.start) = self.store.view(move |view| read(view, &folder, &start)).await?;
+        }
+
+        self.own.retain(|entry, _| !page.contains_key(entry));
+        if !self.has_more() {
+            page.append(&mut self.own);
+        }
+        Ok(page)
+    }
+}
+
+/// Reads one page of the files and subfolders of `folder`, from the key `start` on. Also returns the start of the
+/// next page, if there is one. If `folder` is `""`, lists the buckets.
+fn read(view: View<'_>, folder: &[u8], start: &[u8]) -> store::Result<(Listing, Option<Vec<u8>>)> {
     if folder.is_empty() {
-        return Ok(view
-            .buckets()?
-            .into_iter()
-            .map(|bucket| ((bucket.name, true), EntryFacts::folder(bucket.made)))
-            .collect());
+        let buckets = view.buckets()?.into_iter();
+        return Ok((
+            buckets.map(|bucket| ((bucket.name, true), EntryFacts::folder(bucket.made))).collect(),
+            None,
+        ));
     }
 
     let mut listing = Listing::new();
-    for entry in visible(view.list_dir(folder, b"/"))?.into_iter().flatten() {
+    let entries = visible(view.list_dir(folder, b"/"))?.map(|entries| entries.starting_at(start));
+    for (number, entry) in entries.into_iter().flatten().enumerate() {
         let entry = entry?;
-        add_entry(&mut listing, folder, &entry.key, EntryFacts::from(&entry.head));
-        if listing.len() == LISTED_MAX {
-            break;
+        if number == PAGE_ENTRIES_MAX {
+            return Ok((listing, Some(entry.key)));
         }
+        add_entry(&mut listing, folder, &entry.key, EntryFacts::from(&entry.head));
     }
-    Ok(listing)
+    Ok((listing, None))
 }
 
 /// Adds the entry that represents `key` in `folder`: the file itself, or the subfolder that contains it.
@@ -84,7 +121,8 @@ mod tests {
     /// Lists `folder` with an access key for `prefix`. The names of subfolders end with a slash.
     fn listed(keys: &[&str], prefix: &str, folder: &str) -> Vec<String> {
         let fixture = Fixture::named(keys.iter().copied()).with_access_key(AccessRole::Read, prefix);
-        let listing = read(fixture.view(), folder.as_bytes()).unwrap();
+        let (listing, next) = read(fixture.view(), folder.as_bytes(), b"").unwrap();
+        assert_eq!(next, None);
         let name = |((name, is_folder), facts): ((String, bool), EntryFacts)| {
             assert_eq!((facts.written.ms, facts.size), (1, if is_folder { 0 } else { 5 }));
             if is_folder { format!("{name}/") } else { name }

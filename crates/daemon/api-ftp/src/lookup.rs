@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::{
     command::ListFormat,
     error::FtpError,
-    listing::{EntryFacts, Listing, add_entry, read},
+    listing::{EntryFacts, Listing, Pages, add_entry},
     paths::FtpPath,
     session::{Session, User},
     session_files::SessionFiles,
@@ -79,25 +79,24 @@ pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result
     }
 }
 
-/// Lists a folder. If `target` is a file, lists just that file, except that MLSD fails.
+/// Lists a folder, and returns the first page and the others. If `target` is a file, lists just that file, except that MLSD fails.
 pub async fn list(
     session: Arc<Session>,
     user: User,
     target: FtpPath,
     format: ListFormat,
-) -> Result<Listing, FtpError> {
+) -> Result<(Listing, Pages), FtpError> {
     let store = session.admit(&user).await?;
 
     let folder = target.folder();
-    let mut listing = Listing::new();
-    if !user.only_adds() {
-        let folder = folder.clone();
-        listing = store.view(move |view| read(view, &folder)).await?;
-    }
-    add_session_entries(&mut listing, &session.session_files.lock().unwrap(), &folder, user.only_adds());
+    let mut own = Listing::new();
+    add_session_entries(&mut own, &session.session_files.lock().unwrap(), &folder, user.only_adds());
+    let mut pages = Pages::new(store, folder, !user.only_adds(), own);
+    let mut listing = pages.next().await?;
 
     // Without entries, the target may be an empty folder, a file, or missing.
     if listing.is_empty()
+        && !pages.has_more()
         && let Some(name) = target.name().map(str::to_owned)
     {
         match facts(session.clone(), user.clone(), target.clone()).await {
@@ -112,7 +111,7 @@ pub async fn list(
             Err(error) => return Err(error),
         }
     }
-    Ok(listing)
+    Ok((listing, pages))
 }
 
 /// Adds the session's own subfolders of `folder` to a listing and, if `with_files`, its files there.

@@ -649,3 +649,30 @@ async fn buckets_of_ftp_and_s3_clients_have_a_trash() {
         assert_eq!(endpoint.get(name).await.unwrap().expect("200").body, ORIGINAL);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_listing_of_several_pages_has_each_entry_once() {
+    const FILES: usize = 20_125;
+
+    let cluster = Cluster::new("ftp-pages", 1, Discovery::Alone).serving_ftp().formed().await;
+    cluster.bucket("cams").await;
+    let mut names: Vec<String> = (0..FILES).map(|number| format!("{number:05}")).collect();
+    let script = cluster.path().join("txn");
+    for names in names.chunks(125) {
+        let lines: String = names.iter().map(|name| format!("set cams/{name} picture\n")).collect();
+        std::fs::write(&script, lines).unwrap();
+        cluster.cli(&["txn", script.to_str().unwrap()], 0);
+    }
+
+    // The session's own folders: one that gets a file, which is on the last page, and an empty one.
+    let mut ftp = Ftp::login(&cluster, &cluster.access_key("owner", &[]).await);
+    ftp.commands(&[("MKD /cams/day", 257), ("MKD /cams/empty", 257), ("STAT /cams", 550)]);
+    ftp.upload("STOR /cams/day/1", ORIGINAL);
+    names.extend(["day".into(), "empty".into()]);
+
+    let listed: Vec<String> =
+        BufReader::new(ftp.transfer("NLST /cams", 150)).lines().map(Result::unwrap).collect();
+    ftp.expect(226);
+    assert!(listed == names, "{} of {} entries, the last {:?}", listed.len(), names.len(), listed.last());
+}
