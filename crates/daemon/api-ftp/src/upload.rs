@@ -400,10 +400,13 @@ impl PreparedUpload {
     }
 
     /// Returns the condition for storing the file under the requested name, or `None` if the file that has
-    /// this name must stay.
+    /// this name must stay, or the name is reserved.
     fn condition(&self, size: u64, completeness: &CompletenessCheck) -> Option<Condition> {
         if self.mode == UploadMode::Replace && self.may_change && size > 0 {
             return Some(Condition::Always);
+        }
+        if self.store.is_reserved_name(&self.name()) {
+            return None;
         }
         let Some(existing) = &self.existing else { return Some(Condition::Absent) };
 

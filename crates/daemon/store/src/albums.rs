@@ -25,6 +25,9 @@ const SUFFIX_DIGITS: [usize; 2] = [8, 32];
 /// The length of the longest name, without its bucket, that leaves room for a suffix.
 pub const ADDED_NAME_MAX_BYTES: usize = OBJECT_KEY_MAX_BYTES - "-".len() - SUFFIX_DIGITS[1];
 
+/// The name under which HTTP serves the newest picture of a folder, unless a key has that name.
+pub const LATEST_NAME: &str = "latest";
+
 /// The result of `Handle::add`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct AddedFile {
@@ -159,6 +162,12 @@ impl Handle {
             && !self.principal().may(Access::Change, name.as_bytes())
     }
 
+    /// Returns whether a file must get a suffix even if its name is free. A key named [`LATEST_NAME`] hides the
+    /// newest picture, so it is not for a principal that could not delete it again.
+    pub fn is_reserved_name(&self, name: &str) -> bool {
+        name.rsplit('/').next() == Some(LATEST_NAME) && !self.principal().may(Access::Change, name.as_bytes())
+    }
+
     /// Chooses the key for a file with this hash: the candidate that has these bytes already, with its
     /// `Meta`, or else the first free one. Fails with `ConditionFalse` if all candidates are taken.
     pub async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
@@ -169,6 +178,7 @@ impl Handle {
     async fn choose_name(&self, name: &str, suffix: Suffix, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
 
+        let needs_suffix = suffix == Suffix::Always || self.is_reserved_name(name);
         let allowed_names =
             candidate_names(name, hash).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
         let mut first_free = None;
@@ -176,7 +186,7 @@ impl Handle {
             match self.existing(&key).await? {
                 Some(head) if head.hash() == hash => return Ok((key, Some(head.meta))),
                 Some(_) => {}
-                None if suffix == Suffix::Always && key.as_bytes() == name.as_bytes() => {}
+                None if needs_suffix && key.as_bytes() == name.as_bytes() => {}
                 None => first_free = first_free.or(Some((key, None))),
             }
         }

@@ -59,7 +59,7 @@ mod view;
 mod write;
 
 pub use access_keys::{KeyActivity, Keyring, RotatedKey};
-pub use albums::{ADDED_NAME_MAX_BYTES, AddedFile};
+pub use albums::{ADDED_NAME_MAX_BYTES, AddedFile, LATEST_NAME};
 pub use camera_refusals::{record_failed_call, record_refusal};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
 pub use change_signal::{ChangeSignal, WatchedKeys};
@@ -78,6 +78,7 @@ pub use node::{
 pub use principal::{Access, Principal};
 pub use read::Object;
 pub use recently_trashed::RecentlyTrashed;
+pub use replica::state::CAMERA_BUCKET;
 pub use replica::{
     Condition, Etag, HEADERS_MAX_BYTES, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value, WallTime,
     state::{

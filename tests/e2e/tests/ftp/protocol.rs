@@ -676,3 +676,31 @@ async fn a_listing_of_several_pages_has_each_entry_once() {
     ftp.expect(226);
     assert!(listed == names, "{} of {} entries, the last {:?}", listed.len(), names.len(), listed.last());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_camera_cannot_take_the_name_latest() {
+    let cluster = Cluster::new("ftp-latest", 1, Discovery::Alone).serving_http().serving_ftp().formed().await;
+    let (endpoints, camera) = super::prepared(&cluster).await;
+
+    let put = |bytes: Vec<u8>| endpoints[0].request("PUT", "cams/front/latest").body(bytes);
+    for request in
+        [put(picture(1, 100)), put(picture(2, 100_000)).header("if-none-match", "*"), put(Vec::new())]
+    {
+        let response = request.with_password(&camera).send().await.unwrap().expect("200");
+        assert!(response.text().starts_with("stored as /cams/front/latest-"), "{response}");
+    }
+    put(picture(6, 100)).signed(&camera).send().await.unwrap().expect("200");
+    let in_parts = endpoints[0].request("POST", "cams/front/latest").query("uploads", "");
+    in_parts.signed(&camera).send().await.unwrap().expect("400 InvalidArgument");
+
+    let mut ftp = Ftp::login(&cluster, &camera);
+    ftp.upload("STOR latest", &picture(3, 100));
+    ftp.upload("STOR part", &picture(4, 100));
+    ftp.commands(&[("RNFR part", 350), ("RNTO latest", 250)]);
+
+    let names = endpoints[0].list("cams", "").await.unwrap();
+    assert!(names.len() == 6 && names.iter().all(|name| name.starts_with("front/latest-")), "{names:?}");
+    put(picture(5, 100)).with_password(&endpoints[0].key).send().await.unwrap().expect("200");
+    endpoints[0].get("cams/front/latest").await.unwrap().expect("200");
+}

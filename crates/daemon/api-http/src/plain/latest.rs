@@ -4,15 +4,13 @@
 
 use hyper::Uri;
 use s3s::{S3Error, s3_error};
-use store::{Handle, Key, visible};
+use store::{Handle, Key, LATEST_NAME, visible};
 
 use crate::{errors::to_s3, parse::percent::decoded};
 
-const NAME: &str = "latest";
-
 /// Returns the folder of a path that ends with `/latest`.
 pub fn folder_of(path: &str) -> Option<&str> {
-    path.strip_suffix(NAME).filter(|folder| folder.ends_with('/'))
+    path.strip_suffix(LATEST_NAME).filter(|folder| folder.ends_with('/'))
 }
 
 /// Resolves a URL that ends with `/latest` to the key of the folder's newest picture. Returns `None` for any

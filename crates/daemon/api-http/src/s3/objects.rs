@@ -14,7 +14,7 @@ use s3s::{
     },
     s3_error,
 };
-use store::{Access, Condition, Handle, Key, Metadata, now};
+use store::{Access, CAMERA_BUCKET, Condition, Handle, Key, Metadata, now};
 use tokio::task::JoinSet;
 
 use super::{
@@ -89,9 +89,11 @@ pub async fn write(
     // picture. So the node chooses one.
     let path = format!("{bucket}/{name}");
     let content_type = headers.get(CONTENT_TYPE);
-    let may_rename = !is_signed
-        && precondition == Precondition::Absent(S3ErrorCode::AccessDenied)
-        && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
+    let must_rename = must_rename(store, &path, is_signed);
+    let may_rename = must_rename
+        || !is_signed
+            && precondition == Precondition::Absent(S3ErrorCode::AccessDenied)
+            && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
 
     // Check before receiving the body, so that the client does not send it in vain.
     let condition = if may_rename {
@@ -114,11 +116,12 @@ pub async fn write(
 
     let mut response_headers = checksum_headers;
     let stored = match ttl {
+        None if must_rename => Err(store::Error::ConditionFalse(None)),
         None => store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await.map(drop),
         Some(ttl) => store.put_expiring(key.clone(), &uploaded, condition, metadata.clone(), ttl).await,
     };
     match stored {
-        Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
+        Err(store::Error::ConditionFalse(_)) if must_rename || may_rename && uploaded.size() > 0 => {
             let added = store.add(&path, &mut uploaded, metadata).await.map_err(to_s3)?;
             response_headers.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
         }
@@ -131,6 +134,12 @@ pub async fn write(
     }
 
     Ok((hex::encode(uploaded.md5()), response_headers))
+}
+
+/// Returns whether an object may not have this key, because it would hide the newest picture. Outside of the cameras'
+/// bucket, a signed request keeps the name, since the mirror of another cluster relies on that.
+pub fn must_rename(store: &Handle, path: &str, is_signed: bool) -> bool {
+    store.is_reserved_name(path) && (!is_signed || path.split('/').next() == Some(CAMERA_BUCKET))
 }
 
 /// Handles `DeleteObject`. A missing object is no error, unless the request has `If-Match`.

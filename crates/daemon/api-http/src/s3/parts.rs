@@ -42,6 +42,17 @@ pub async fn begin(
         ));
     }
 
+    if super::objects::must_rename(
+        store,
+        &format!("{}/{}", input.bucket, input.key),
+        request.credentials.is_some(),
+    ) {
+        return Err(s3_error!(
+            InvalidArgument,
+            "latest is the address of the newest picture; choose another name"
+        ));
+    }
+
     let key = object_key(&input.bucket, &input.key)?;
     let precondition = Precondition::of(&request.headers, store, &key)?;
     let headers = kept(&request.headers, request.credentials.is_some())?;
