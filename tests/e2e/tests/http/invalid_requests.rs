@@ -135,5 +135,15 @@ async fn own_parameters_are_ignored() {
             authorize(request("DELETE"), &endpoint.key).send().await.unwrap().expect("204");
         }
     }
+
+    // Names that S3 has taken up lately stay a camera's own, and the old ones still leave the file alone.
+    let put = |name, body| {
+        endpoint.request("PUT", "cams/1.jpg").query(name, "").body(body).with_password(&endpoint.key)
+    };
+    for name in ["annotation", "encryption"] {
+        put(name, name).send().await.unwrap().expect("200");
+        assert!(put("tagging", "<Tagging/>").send().await.unwrap().status >= 400);
+        assert_eq!(endpoint.get("cams/1.jpg").await.unwrap().text(), name);
+    }
     cluster.assert_no_panics();
 }

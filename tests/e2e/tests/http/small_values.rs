@@ -123,6 +123,13 @@ async fn a_ttl_that_cannot_apply_stores_nothing() {
         (plain(things, "PUT", "home/now?ttl=30s").body(view(0, 0)), 400, "retention rule"),
         (plain(things, "POST", "home/?ttl=30s").body(view(0, 0)), 400, "only to a PUT"),
         (plain(things, "PUT", "home/a?ttl=30s").header("x-amz-copy-source", "home/b"), 400, "only to a PUT"),
+        (
+            things.request("PUT", "home/a").query("ttl", "30s").body("1").signed(&things.key),
+            400,
+            "with a password",
+        ),
+        (plain(things, "PUT", "-/upload?key=home/a&ttl=30s").body("1"), 400, "only to a PUT"),
+        (plain(things, "PUT", "home/a?partNumber=1&uploadId=1&ttl=30s").body("1"), 400, "only to a PUT"),
         (plain(things, "PUT", "nowhere/a?ttl=30s").body("1"), 404, "bucket create"),
         (plain(adder, "PUT", "home/a?ttl=30s").body("1"), 403, "role add"),
     ] {

@@ -147,9 +147,16 @@ impl HttpServer {
         let cors = matches!(auth_method, AuthMethod::Signed | AuthMethod::Form)
             .then(|| cors::CorsRequest::of(&request));
 
+        let can_expire = !is_s3 && !uri.path().starts_with(OWN_PAGES);
+
         let mut permit = self.queue.enter(client.from).await;
         let result = if permit.is_none() {
             Err(queue_full())
+        } else if is_upload
+            && !can_expire
+            && let Err(error) = plain::refuse_ttl(&uri)
+        {
+            Err(error)
         } else {
             match auth_method {
                 AuthMethod::Signed => self.serve_signed(client, request).await,

@@ -24,7 +24,7 @@ const LISTING_PARAMETERS: [&str; 5] = ["delimiter", "encoding-type", "list-type"
 
 /// Returns the first parameter that does not belong to `call`, which is an S3 name such as `PutObject`. Only
 /// calls that change something are checked.
-pub fn unexpected<'a>(call: &str, uri: &'a Uri, is_signed: bool) -> Option<&'a str> {
+pub fn unexpected<'a>(call: &str, uri: &'a Uri) -> Option<&'a str> {
     let (expected_names, is_object_call): (&[&str], bool) = match call {
         "CreateBucket" | "DeleteBucket" => (&[], false),
         "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => (&["lifecycle"], false),
@@ -34,25 +34,21 @@ pub fn unexpected<'a>(call: &str, uri: &'a Uri, is_signed: bool) -> Option<&'a s
         _ => return None,
     };
 
-    // A client with a password cannot begin a multipart upload, so a camera's `upload_id=7` is no typo.
-    let may_mistype_selector = is_signed || call == "DeleteObject";
     let is_unexpected = |name: &str, value: &str| {
         let word = name.replace(['-', '_'], "").to_ascii_lowercase();
         let resembles = |names: &[&str]| names.iter().any(|correct| is_typo_of(&word, correct));
 
         // Some libraries name the call that they mean.
         if name == "x-id" {
-            return is_signed && value != call;
+            return value != call;
         }
         if expected_names.contains(&name) || is_signature_parameter(name) {
             return false;
         }
 
-        let is_selector = SELECTORS.iter().any(|selector| selector.eq_ignore_ascii_case(name))
-            || (may_mistype_selector && resembles(&SELECTORS));
         let is_subresource =
             value.is_empty() && (resembles(&OBJECT_SUBRESOURCES) || OTHER_SUBRESOURCES.contains(&&*word));
-        !is_object_call || is_selector || is_subresource
+        !is_object_call || resembles(&SELECTORS) || is_subresource
     };
 
     parameters(uri)
@@ -104,27 +100,26 @@ fn is_typo_of(word: &str, correct: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn unexpected_in(call: &str, query: &str, is_signed: bool) -> Option<String> {
-        unexpected(call, &format!("/?{query}").parse().unwrap(), is_signed).map(String::from)
+    fn unexpected_in(call: &str, query: &str) -> Option<String> {
+        unexpected(call, &format!("/?{query}").parse().unwrap()).map(String::from)
     }
 
     #[test]
     fn mistyped_parameters_are_found() {
-        for (call, query, is_signed, name) in [
-            ("DeleteBucket", "lifecyle", true, Some("lifecyle")),
-            ("DeleteBucketLifecycle", "lifecycle=&id=old", true, Some("id")),
-            ("DeleteBucketLifecycle", "lifecycle&", true, None),
-            ("DeleteObject", "uplaodId=7", true, Some("uplaodId")),
-            ("DeleteObject", "upload_id=7", false, Some("upload_id")),
-            ("DeleteObject", "versionId=null&x-id=DeleteObject", true, None),
-            ("PutObject", "partNumber=1", false, Some("partNumber")),
-            ("PutObject", "part_number=1&upload_id=7", true, Some("part_number")),
-            ("PutObject", "part_number=1&upload_id=7&uploaded=1&x-id=front", false, None),
-            ("PutObject", "AWSAccessKeyId=a&Signature=b&Expires=1&content-type=c", true, None),
-            ("CreateBucket", "x-id=PutObject", true, Some("x-id")),
-            ("GetObject", "download", false, None),
+        for (call, query, name) in [
+            ("DeleteBucket", "lifecyle", Some("lifecyle")),
+            ("DeleteBucketLifecycle", "lifecycle=&id=old", Some("id")),
+            ("DeleteBucketLifecycle", "lifecycle&", None),
+            ("DeleteObject", "uplaodId=7", Some("uplaodId")),
+            ("DeleteObject", "upload_id=7", Some("upload_id")),
+            ("DeleteObject", "versionId=null&x-id=DeleteObject", None),
+            ("PutObject", "partNumber=1", Some("partNumber")),
+            ("PutObject", "part_number=1&upload_id=7", Some("part_number")),
+            ("PutObject", "AWSAccessKeyId=a&Signature=b&Expires=1&content-type=c", None),
+            ("CreateBucket", "x-id=PutObject", Some("x-id")),
+            ("GetObject", "download", None),
         ] {
-            assert_eq!(unexpected_in(call, query, is_signed).as_deref(), name, "{call} {query}");
+            assert_eq!(unexpected_in(call, query).as_deref(), name, "{call} {query}");
         }
     }
 
@@ -134,17 +129,11 @@ mod tests {
         let of_s3 =
             "taging tagginng taggign Tagging alc acls legalhold retension renameObject lifecycle policy";
 
-        for (call, is_signed) in
-            ["PutObject", "CopyObject", "DeleteObject"].map(|call| [(call, false), (call, true)]).concat()
-        {
-            assert_eq!(unexpected_in(call, own, is_signed), None, "{call}");
+        for call in ["PutObject", "CopyObject", "DeleteObject"] {
+            assert_eq!(unexpected_in(call, own), None, "{call}");
             for name in of_s3.split(' ') {
                 for query in [name.into(), format!("{own}&{name}=")] {
-                    assert_eq!(
-                        unexpected_in(call, &query, is_signed).as_deref(),
-                        Some(name),
-                        "{call} {query}"
-                    );
+                    assert_eq!(unexpected_in(call, &query).as_deref(), Some(name), "{call} {query}");
                 }
             }
         }

@@ -25,7 +25,7 @@ use hyper::{
 use s3s::{Body, S3Error, s3_error};
 use store::Handle;
 
-pub use self::wait::Wait;
+pub use self::{ttl::refuse as refuse_ttl, wait::Wait};
 use crate::{
     body::RequestBody,
     parse::percent::encoded,
@@ -65,6 +65,7 @@ pub async fn respond(
         }
     };
 
+    parameters::keep_those_of_s3(request.uri_mut());
     // The handle tells the S3 service that the request needs no signature.
     request.extensions_mut().insert(store);
     let Some(picture) = latest else { return s3::call(s3, request).await.map(with_new_name) };

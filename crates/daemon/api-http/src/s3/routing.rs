@@ -19,13 +19,12 @@ use crate::{
 /// Fails if the request seems to have its bucket in the host name, or has a parameter of another call.
 pub async fn check(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<()> {
     // A URL with a password was written by hand, so no S3 library has moved its bucket into the host name.
-    let is_signed = request.credentials().is_some();
-    if is_signed {
+    if request.credentials().is_some() {
         check_host(store, request).await?;
     }
 
     let call = request.s3_op().name();
-    match unexpected(call, request.uri(), is_signed) {
+    match unexpected(call, request.uri()) {
         Some(name) => {
             Err(s3_error!(InvalidArgument, "{call} has no such parameter: {name}. Nothing was changed"))
         }
