@@ -34,7 +34,7 @@ pub struct WallTime {
 pub enum Condition {
     /// The key is absent.
     Absent,
-    /// The key exists with this modify revision.
+    /// The key exists with this modify revision. An absent key has the revision 0.
     Revision(u64),
 }
 
@@ -92,7 +92,7 @@ impl Condition {
         use v1::condition::When;
         condition.map(|condition| v1::Condition {
             when: Some(match condition {
-                Condition::Absent => When::Absent(true),
+                Condition::Absent | Condition::Revision(0) => When::Absent(true),
                 Condition::Revision(revision) => When::Revision(revision),
             }),
         })

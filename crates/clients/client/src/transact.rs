@@ -41,7 +41,7 @@ pub struct Transaction(v1::TransactRequest);
 pub enum Check {
     Absent,
     Present,
-    /// The key has this modify revision.
+    /// The key has this modify revision. An absent key has the revision 0.
     Revision(u64),
     /// The key has this value. A value of more than 64 KiB never matches.
     Value(Bytes),
@@ -65,7 +65,7 @@ impl Transaction {
     pub fn require(mut self, key: &[u8], check: Check) -> Transaction {
         use wire::condition::Must;
         let must = match check {
-            Check::Absent => Must::Absent(true),
+            Check::Absent | Check::Revision(0) => Must::Absent(true),
             Check::Present => Must::Absent(false),
             Check::Revision(revision) => Must::Revision(revision),
             Check::Value(value) => Must::Value(value),

@@ -102,7 +102,9 @@ impl Client {
     ) -> PyResult<Option<u64>> {
         let source = Source::Bytes(Bytes::from_owner(value));
         let ttl = duration(ttl)?;
-        self.0.run(py, |client| client.put_for(key, source, condition(revision), ttl)).map(new_revision)
+        self.0
+            .run(py, |client| client.put_for(key, source, revision.map(Condition::Revision), ttl))
+            .map(new_revision)
     }
 
     /// Writes a value to a file, and returns its size; `None` if there is no such key.
@@ -119,7 +121,7 @@ impl Client {
 
     /// Returns whether this call has deleted the key.
     fn delete(&self, py: Python<'_>, key: &[u8], revision: Option<u64>) -> PyResult<bool> {
-        Ok(self.0.run(py, |client| client.delete(key, condition(revision)))? == Deleted::Done)
+        Ok(self.0.run(py, |client| client.delete(key, revision.map(Condition::Revision)))? == Deleted::Done)
     }
 
     /// Applies `writes` if the keys have these `revisions` and `values`. A write without a value deletes its key.
@@ -134,8 +136,7 @@ impl Client {
         let ttl = ttl.map(duration).transpose()?;
         let mut transaction = Transaction::new();
         for (key, revision) in revisions {
-            let check = if revision == 0 { Check::Absent } else { Check::Revision(revision) };
-            transaction = transaction.require(&key, check);
+            transaction = transaction.require(&key, Check::Revision(revision));
         }
         for (key, value) in values {
             transaction = transaction.require(&key, Check::Value(Bytes::from_owner(value)));
@@ -187,7 +188,7 @@ async fn store(
     value: impl Future<Output = Result<Ready, client::Error>>,
     revision: Option<u64>,
 ) -> Result<Option<u64>, client::Error> {
-    Ok(match client.put_ready(key, value.await?, condition(revision), &mut |_, _| {}).await? {
+    Ok(match client.put_ready(key, value.await?, revision.map(Condition::Revision), &mut |_, _| {}).await? {
         Written::Done(meta) => Some(meta.modify_revision),
         Written::ConditionFalse(_) => None,
     })
@@ -211,10 +212,6 @@ impl Listing {
         let page = self.0.run(py, |listing| async { listing.lock().await.next_page().await })?;
         Ok(page.into_iter().flatten().map(|item| item.key.into()).collect())
     }
-}
-
-fn condition(revision: Option<u64>) -> Option<Condition> {
-    revision.map(|revision| if revision == 0 { Condition::Absent } else { Condition::Revision(revision) })
 }
 
 fn new_revision(transacted: Transacted) -> Option<u64> {

@@ -43,7 +43,7 @@ pub struct When {
     /// Only if there is no such key
     #[arg(long, conflicts_with = "if_revision")]
     pub if_absent: bool,
-    /// Only if the key still has this modify revision
+    /// Only if the key still has this modify revision; an absent key has 0
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub if_revision: Option<u64>,
 }
