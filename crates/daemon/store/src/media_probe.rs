@@ -13,7 +13,7 @@ use node::{
 };
 pub(crate) use replica::state::EXIF_TIME;
 use replica::{Key, Metadata, Value};
-use rules::{media, video};
+use rules::{avi, media, video};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
 
@@ -68,7 +68,7 @@ impl ValuePrefix {
     /// have the time beyond the prefix.
     pub async fn finish(self, node: &Arc<Node>, value: &Value) -> Result<ProbedMedia> {
         let signature = media::sniff(&self.0);
-        if !exif::may_be_anywhere(&self.0) && !video::is_supported(&self.0) {
+        if !exif::may_be_anywhere(&self.0) && !video::is_supported(&self.0) && !avi::is_avi(&self.0) {
             return Ok(ProbedMedia { exif_time: exif::taken(&self.0), signature, ..ProbedMedia::default() });
         }
 

@@ -18,6 +18,7 @@
 //! | `cli_values` | formats values and advice for the command line |
 //! | `units` | parses durations and sizes |
 
+pub mod avi;
 pub mod board;
 pub mod cli_values;
 pub mod fences;

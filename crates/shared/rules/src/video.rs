@@ -28,9 +28,10 @@ pub fn header_time_ms(read: Read<'_>) -> Option<i64> {
     i64::try_from(seconds).ok()?.checked_mul(1_000)
 }
 
-/// Returns when the video was recorded, if it has Apple's creation date, such as `2025-07-13T12:15:00+0200`.
+/// Returns the local time of the recording: Apple's creation date, such as `2025-07-13T12:15:00+0200`, or the time
+/// in an AVI.
 pub fn recording_time(read: Read<'_>) -> Option<String> {
-    let movie = find_movie(read)?;
+    let Some(movie) = find_movie(read) else { return crate::avi::recording_time(read) };
     // FFmpeg moves the metadata into the user data.
     apple_date(read, movie.clone()).or_else(|| apple_date(read, find(read, movie, b"udta")?))
 }

@@ -20,7 +20,7 @@ use thumbnails::exif;
 
 use super::{Read, from_date_folder, is_camera_file, kind_of};
 
-/// The header with Apple's creation date of a video, as the file has it. It is never served.
+/// The header with the local time of a video's recording: Apple's creation date, or the time in an AVI. It is never served.
 pub const RECORDING_TIME: &str = "recording-time";
 /// The header with the time from a video's movie header, in milliseconds since 1970. It is never served.
 pub const VIDEO_TIME: &str = "video-time";
@@ -276,7 +276,7 @@ fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, name_time: Option<File
     (is_from_set_clock(ms, metadata) && !is_same).then_some(FileTime::Local(ms))
 }
 
-/// Returns Apple's creation date of a video. It stays in the local time of the recording, like EXIF, so that
+/// Returns the time that a video has in [`RECORDING_TIME`]. It stays in the local time of the recording, like EXIF, so that
 /// a journey's videos stay among its photographs.
 fn recording_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     let text = metadata.header(RECORDING_TIME).map(String::from).or_else(|| video::recording_time(read))?;
