@@ -16,6 +16,9 @@ const IN_TIME: &[u8] = b"-_.:/";
 /// The lengths of a Unix time in seconds and in milliseconds, whose first digits look like a time of day.
 const UNIX_TIME_DIGITS: [usize; 2] = [10, 13];
 
+/// The longest word between a date and its time, with the spaces around it.
+const WORD_MAX_BYTES: usize = " a la(s) ".len();
+
 /// A time found in a name, in milliseconds since 1970. One without a time zone is converted as if it were
 /// UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +103,10 @@ impl NameParser<'_> {
     /// Parses the time of day after a date. Returns the milliseconds since midnight, and whether a `Z`
     /// follows.
     fn time_of_day(mut self) -> Option<(i64, bool)> {
+        if let Some(ms) = self.time_after_word() {
+            return Some((ms, false));
+        }
+
         let begins_number = self.separator(BEFORE_TIME).is_some();
         let digits = self.0.iter().take_while(|byte| byte.is_ascii_digit()).count();
         if begins_number && UNIX_TIME_DIGITS.contains(&digits) {
@@ -119,6 +126,33 @@ impl NameParser<'_> {
         fraction.separator(b".,");
         let (ms, rest) = fraction.number(3).map_or((0, self), |ms| (ms, fraction));
         Some((seconds * 1_000 + ms, rest.0.starts_with(b"Z")))
+    }
+
+    /// Parses the time that WhatsApp and macOS write after a date: ` at 2.00.00 PM`, or ` um 14.00.00` in another
+    /// language. Returns the milliseconds since midnight.
+    fn time_after_word(mut self) -> Option<i64> {
+        let word_bytes = self.0.iter().take(WORD_MAX_BYTES + 1).position(u8::is_ascii_digit)?;
+        let (word, rest) = self.0.split_at(word_bytes);
+        if !matches!(word, [b' ', _, .., b' ']) || word.contains(&b'/') {
+            return None;
+        }
+
+        self.0 = rest;
+        let hour = self.number(2).or_else(|| self.number(1)).filter(|hour| *hour < 24)?;
+        let mut next = || {
+            self.separator(b".:")?;
+            self.number(2).filter(|number| *number < 60)
+        };
+        let (minute, second) = (next()?, next()?);
+
+        // macOS writes a narrow no-break space.
+        let rest = self.0.strip_prefix("\u{202f}".as_bytes()).unwrap_or(self.0.trim_ascii_start());
+        let hour = match rest.get(..2).map(<[u8]>::to_ascii_uppercase).as_deref() {
+            Some(b"AM" | b"A.") => hour % 12,
+            Some(b"PM" | b"P.") => hour % 12 + 12,
+            _ => hour,
+        };
+        Some((hour * 3_600 + minute * 60 + second) * 1_000)
     }
 
     /// Parses the time of day in the path of a Dahua camera, and returns it like `time_of_day`.
@@ -190,6 +224,26 @@ mod tests {
             ["IMG-20261220-WA0003.jpg", "2026/12/20/7.jpg", "2026-12-20/[1].jpg", "2026-12-20/a/25/38/12[M]"]
         {
             assert_eq!(find(name), Some(NameTime::Day(MS / 86_400_000 * 86_400_000)), "{name}");
+        }
+    }
+
+    #[test]
+    fn times_after_at_are_parsed() {
+        for (time, hour) in [
+            ("09.38.12.jpeg", 9),
+            ("14.38.12 (1).jpeg", 14),
+            ("9.38.12 AM.png", 9),
+            ("3.38.12 p.m..jpeg", 15),
+            ("3.38.12\u{202f}PM.png", 15),
+            ("12.38.12 am.png", 0),
+            ("12.38.12 PM.png", 12),
+        ] {
+            let expected = NameTime::Local(MS + (hour - 9) * 3_600_000);
+            assert_eq!(find(&format!("Screenshot 2026-12-20 at {time}")), Some(expected), "{time}");
+        }
+        assert_eq!(find("Bildschirmfoto 2026-12-20 um 09.38.12.png"), Some(NameTime::Local(MS)));
+        for name in ["2026-12-20 at 10 Downing Street.jpg", "2026-12-20 Marathon 3.38.12.jpg"] {
+            assert!(matches!(find(name), Some(NameTime::Day(_))), "{name}");
         }
     }
 
