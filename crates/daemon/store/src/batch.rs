@@ -12,7 +12,7 @@ pub use crate::{camera_picture::CameraPicture, write::why_not_fitting};
 use crate::{
     camera_picture::is_camera,
     error::{Result, write_result},
-    media_probe::{with_exif_time, with_mtime},
+    media_probe::{ExifTimes, with_mtime},
     principal::Principal,
     truncation,
     write::delete_operation,
@@ -20,6 +20,7 @@ use crate::{
 
 /// Builds the command that stores a small value, with the same headers as `Handle::set_file`.
 pub fn set(
+    node: &node::Node,
     key: Key,
     value: Vec<u8>,
     condition: Condition,
@@ -27,7 +28,7 @@ pub fn set(
     written: WallTime,
     mtime_ns: Option<i64>,
 ) -> Command {
-    let metadata = with_exif_time(with_mtime(Metadata::written(written), mtime_ns), &value);
+    let metadata = ExifTimes::of(&value).mark(node, &key, with_mtime(Metadata::written(written), mtime_ns));
     let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
     let operation =
         Operation::Store { key, value: Value::Inline(value), condition, metadata, in_bucket: false };

@@ -8,11 +8,16 @@ use std::sync::Arc;
 pub use node::data::media::{is_plausible, mtime_ns, with_mtime};
 use node::{
     Node,
-    data::media::{RECORDING_TIME, SIGNATURE, SIGNATURE_BYTES, StoredValue, VIDEO_TIME},
+    data::media::{
+        EDIT_TIME, RECORDING_TIME, Read, SIGNATURE, SIGNATURE_BYTES, StoredValue, VIDEO_TIME, reader,
+    },
     engine::requests::blocking,
 };
-pub(crate) use replica::state::EXIF_TIME;
-use replica::{Key, Metadata, Value};
+use replica::state::EXIF_TIME;
+use replica::{
+    Key, Metadata, Value,
+    state::{self, CAMERA_BUCKET},
+};
 use rules::{avi, media, video};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
@@ -24,17 +29,51 @@ use crate::error::Result;
 const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
 /// The headers that derive from a value's bytes. They are kept when a client replaces the headers.
-pub(crate) const CONTENT_HEADERS: [&str; 4] = [EXIF_TIME, RECORDING_TIME, VIDEO_TIME, SIGNATURE];
+pub(crate) const CONTENT_HEADERS: [&str; 5] = [EXIF_TIME, EDIT_TIME, RECORDING_TIME, VIDEO_TIME, SIGNATURE];
 
-/// Formats `taken` as the value of [`EXIF_TIME`].
-pub(crate) fn exif_header(taken: Option<PrimitiveDateTime>) -> Option<String> {
-    taken?.format(EXIF_FORMAT).ok()
+/// The times in a picture's EXIF data.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ExifTimes {
+    taken: Option<PrimitiveDateTime>,
+    /// Read only if there is no `taken`.
+    edited: Option<PrimitiveDateTime>,
 }
 
-/// Sets the EXIF time in `metadata` from a value that is in memory.
-pub(crate) fn with_exif_time(mut metadata: Metadata, value: &[u8]) -> Metadata {
-    metadata.set_header(EXIF_TIME, exif_header(exif::taken(value)));
-    metadata
+impl ExifTimes {
+    /// Reads the times of a value that is in memory.
+    pub fn of(value: &[u8]) -> ExifTimes {
+        if exif::is_supported(value) { ExifTimes::read(&reader(value)) } else { ExifTimes::default() }
+    }
+
+    fn read(read: Read<'_>) -> ExifTimes {
+        let taken = exif::read_taken(read);
+        ExifTimes { taken, edited: if taken.is_none() { exif::read_edited(read) } else { None } }
+    }
+
+    /// Returns the headers with these times, for a file at `key`.
+    ///
+    /// In a camera's folder, the time of an edit is left out. Such a picture arrives when it is taken, and the
+    /// board's clock is the better one.
+    pub fn headers(self, node: &Node, key: &Key) -> [(&'static str, Option<String>); 2] {
+        let edited = self.edited.filter(|_| !is_in_folder_of_camera(node, key));
+        [(EXIF_TIME, self.taken), (EDIT_TIME, edited)]
+            .map(|(name, time)| (name, time.and_then(|time| time.format(EXIF_FORMAT).ok())))
+    }
+
+    /// Sets the `headers` in `metadata`.
+    pub fn mark(self, node: &Node, key: &Key, mut metadata: Metadata) -> Metadata {
+        for (name, value) in self.headers(node, key) {
+            metadata.set_header(name, value);
+        }
+        metadata
+    }
+}
+
+/// Returns whether the key is in the folder of a camera of `camera add`, as far as this node knows.
+fn is_in_folder_of_camera(node: &Node, key: &Key) -> bool {
+    let path = str::from_utf8(key.as_bytes()).ok().and_then(|key| key.strip_prefix(CAMERA_BUCKET));
+    let folder = path.and_then(|path| path.trim_start_matches('/').split_once('/'));
+    folder.is_some_and(|(name, _)| matches!(state::camera(&*node.state(), name), Ok(Some(_))))
 }
 
 /// The first bytes of an arriving value, at most [`exif::BEGINNING_BYTES`]. With them, most pictures need not
@@ -45,7 +84,7 @@ pub(crate) struct ValuePrefix(Vec<u8>);
 /// The times and the format that were found in a value's bytes.
 #[derive(Default)]
 pub(crate) struct ProbedMedia {
-    pub exif_time: Option<PrimitiveDateTime>,
+    pub exif_times: ExifTimes,
     recording_time: Option<String>,
     video_time_ms: Option<i64>,
     signature: Option<&'static str>,
@@ -69,7 +108,11 @@ impl ValuePrefix {
     pub async fn finish(self, node: &Arc<Node>, value: &Value) -> Result<ProbedMedia> {
         let signature = media::sniff(&self.0);
         if !exif::may_be_anywhere(&self.0) && !video::is_supported(&self.0) && !avi::is_avi(&self.0) {
-            return Ok(ProbedMedia { exif_time: exif::taken(&self.0), signature, ..ProbedMedia::default() });
+            return Ok(ProbedMedia {
+                exif_times: ExifTimes::of(&self.0),
+                signature,
+                ..ProbedMedia::default()
+            });
         }
 
         let node = node.clone();
@@ -79,7 +122,7 @@ impl ValuePrefix {
             let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
             let read = |at, length| stored.read(at, length);
             Ok(ProbedMedia {
-                exif_time: exif::read_taken(&read),
+                exif_times: ExifTimes::read(&read),
                 recording_time: video::recording_time(&read),
                 video_time_ms: video::header_time_ms(&read),
                 signature,
@@ -92,12 +135,12 @@ impl ValuePrefix {
 impl ProbedMedia {
     /// Records the findings in the headers of `metadata`. The signature is recorded only if neither the key
     /// nor the content type identifies the file as a picture or a video.
-    pub fn mark(&self, key: &Key, mut metadata: Metadata) -> Metadata {
+    pub fn mark(&self, node: &Node, key: &Key, metadata: Metadata) -> Metadata {
         let is_declared_media =
             media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), metadata.header("content-type"))
                 .is_some();
 
-        metadata.set_header(EXIF_TIME, exif_header(self.exif_time));
+        let mut metadata = self.exif_times.mark(node, key, metadata);
         metadata.set_header(RECORDING_TIME, self.recording_time.clone());
         metadata.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
         let signature = if is_declared_media { None } else { self.signature };

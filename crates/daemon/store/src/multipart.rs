@@ -17,7 +17,6 @@ use crate::{
     download::Download,
     error::{Error, Result, has_changed, stored_meta},
     handle::Handle,
-    media_probe::{EXIF_TIME, exif_header},
     principal::Access,
     upload::{Upload, UploadedValue},
     upload_ids::UploadIds,
@@ -84,11 +83,12 @@ impl Handle {
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
         has_changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
 
-        let value = exif_header(part.probed.exif_time);
-        // The first part determines the value's EXIF time.
-        if number == 1 && value.as_deref() != upload.metadata.header(EXIF_TIME) {
-            let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
-            has_changed(self.commit(Operation::Upload(change), None).await?)?;
+        // The first part determines the value's EXIF times.
+        for (name, value) in part.probed.exif_times.headers(self.node(), &upload.key) {
+            if number == 1 && value.as_deref() != upload.metadata.header(name) {
+                let change = UploadChange::Header { upload: upload.id, name: name.into(), value };
+                has_changed(self.commit(Operation::Upload(change), None).await?)?;
+            }
         }
         Ok(())
     }

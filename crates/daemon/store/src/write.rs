@@ -22,7 +22,7 @@ use replica::{
 use crate::{
     error::{Error, Result, stored_meta, write_result},
     handle::Handle,
-    media_probe::{CONTENT_HEADERS, with_exif_time, with_mtime},
+    media_probe::{CONTENT_HEADERS, ExifTimes, with_mtime},
     principal::Access,
     read::Object,
     truncation,
@@ -45,7 +45,8 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
 
-        let metadata = with_exif_time(with_mtime(Metadata::written(now()), mtime_ns), &value);
+        let metadata =
+            ExifTimes::of(&value).mark(self.node(), &key, with_mtime(Metadata::written(now()), mtime_ns));
         let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
 
         let size = value.len() as u64;
@@ -68,7 +69,7 @@ impl Handle {
         let received = &uploaded.received;
         let metadata =
             truncation::mark(Metadata { etag: received.etag(), ..metadata }, uploaded.lacks_jpeg_end);
-        let metadata = uploaded.probed.mark(&key, metadata);
+        let metadata = uploaded.probed.mark(self.node(), &key, metadata);
 
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, metadata, None);
         let outcome = self.commit_upload(operation, uploaded).await?;

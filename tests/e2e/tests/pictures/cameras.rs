@@ -166,3 +166,32 @@ async fn restore_brings_back_all_but_removed_cameras() {
     assert_eq!(listed(&new, "has_key"), json!([true, true]));
     new.assert_no_panics();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn time_of_an_edit_counts_only_outside_of_a_cameras_folder() {
+    let cluster = Cluster::new("pictures-edit-time", 1, Discovery::Alone).serving_http().formed().await;
+    cluster.cli(&["camera", "add", "door"], 0);
+    let endpoint = cluster.endpoints(&cluster.access_key("owner", &[]).await).remove(0);
+    // One directory of one entry, which has the offset of the time.
+    let exif =
+        b"\xff\xd8\xff\xe1\0\x36Exif\0\0MM\0*\0\0\0\x08\0\x01\x01\x32\0\x02\0\0\0\x14\0\0\0\x1a\0\0\0\0";
+    let file = cluster.path().join("1.jpg");
+
+    for padding_bytes in [0, 100_000] {
+        let picture = [&exif[..], b"2025:07:13 10:15:42\0", &vec![0; padding_bytes], &PICTURE[2..]].concat();
+        fs::write(&file, &picture).unwrap();
+        for (folder, counts) in [("cams/album", true), ("cams/door", false)] {
+            let [by_http, by_grpc] = ["a", "b"].map(|name| format!("{folder}/{name}{padding_bytes}.jpg"));
+            endpoint.put(&by_http, picture.clone()).await.unwrap().expect("200");
+            cluster.cli(&["upload", &by_grpc, file.to_str().unwrap()], 0);
+
+            for key in [by_http, by_grpc] {
+                let request =
+                    endpoint.request("GET", "-/file").query("key", &key).with_password(&endpoint.key);
+                let listed = request.send().await.unwrap().expect("200").text();
+                assert_eq!(listed.contains("2025-07-13"), counts, "{listed}");
+            }
+        }
+    }
+}

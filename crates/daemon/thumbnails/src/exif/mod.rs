@@ -23,8 +23,10 @@ const TIME_BYTES: usize = "2026:12:20 09:38:12".len();
 const ORIENTATION: u16 = 0x0112;
 /// The tag that points to the directory with the times.
 const EXIF_DIRECTORY: u16 = 0x8769;
-/// `DateTimeOriginal` and `DateTimeDigitized`. The plain `DateTime` is that of the last edit.
-const TIME_TAGS: [u16; 2] = [0x9003, 0x9004];
+/// `DateTimeOriginal` and `DateTimeDigitized`.
+const TAKEN_TAGS: &[u16] = &[0x9003, 0x9004];
+/// The plain `DateTime`.
+const EDITED_TAGS: &[u16] = &[0x0132];
 const TYPE_ASCII: u16 = 2;
 const TYPE_SHORT: u16 = 3;
 
@@ -36,8 +38,18 @@ pub fn taken(file: &[u8]) -> Option<PrimitiveDateTime> {
 
 /// Like [`taken`], for a file that is not in memory.
 pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
+    read_time(read, TAKEN_TAGS)
+}
+
+/// Returns when a picture was last edited. Simple cameras and scanners write no other time.
+pub fn read_edited(read: Read<'_>) -> Option<PrimitiveDateTime> {
+    read_time(read, EDITED_TAGS)
+}
+
+/// Returns the first valid time among these tags.
+fn read_time(read: Read<'_>, tags: &[u16]) -> Option<PrimitiveDateTime> {
     let start = read(0, BEGINNING_BYTES);
-    let time_in = |exif: &[u8]| time_in_tiff(&reader(exif));
+    let time_in = |exif: &[u8]| time_in_tiff(&reader(exif), tags);
     let time_at = |range| {
         let exif = beginning(read, range, BEGINNING_BYTES);
         time_in(exif.strip_prefix(EXIF_LABEL).unwrap_or(&exif))
@@ -46,7 +58,7 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
     match Format::of(&start)? {
         Format::Jpeg => time_in(of_jpeg(&start)?),
         Format::Png => time_in(tiff_after(&start, b"eXIf")?),
-        Format::Tiff => time_in_tiff(read),
+        Format::Tiff => time_in_tiff(read, tags),
         // Panasonic repeats the EXIF data in a preview near the start, wherever the file's own directory is.
         Format::Rw2 => time_in(&start).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?)),
         Format::Cr3 => time_at(location::in_cr3(read)?),
@@ -64,10 +76,10 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
 
 /// Returns the time in TIFF data, whose directories may lie anywhere. It is usually in the `EXIF_DIRECTORY`
 /// that the first directory points to. CR3 files and Android's DNG files have it in the first one.
-fn time_in_tiff(read: Read<'_>) -> Option<PrimitiveDateTime> {
+fn time_in_tiff(read: Read<'_>, tags: &[u16]) -> Option<PrimitiveDateTime> {
     let first = Directory::first(read)?;
     let exif = first.entry(EXIF_DIRECTORY).and_then(|entry| Directory::read(read, first.order, entry.long));
-    exif.and_then(|exif| exif.time(read)).or_else(|| first.time(read))
+    exif.and_then(|exif| exif.time(read, tags)).or_else(|| first.time(read, tags))
 }
 
 /// Whether [`taken`] reads files that begin with these bytes. Twelve are enough.
@@ -219,9 +231,9 @@ impl Directory {
         Some(Entry { kind: order.short(&entry[2..])?, short: order.short(value)?, long: order.long(value)? })
     }
 
-    /// Returns the first valid time among the `TIME_TAGS`.
-    fn time(&self, read: Read<'_>) -> Option<PrimitiveDateTime> {
-        TIME_TAGS.into_iter().find_map(|tag| {
+    /// Returns the first valid time among these tags.
+    fn time(&self, read: Read<'_>, tags: &[u16]) -> Option<PrimitiveDateTime> {
+        tags.iter().find_map(|&tag| {
             let entry = self.entry(tag).filter(|entry| entry.kind == TYPE_ASCII)?;
             parse_time(&read(entry.long.into(), TIME_BYTES))
         })

@@ -221,7 +221,7 @@ impl BatchedCalls {
                 let mtime_ns = request.mtime_ns;
 
                 let (WriteTarget { key, condition, session }, value) = convert::parse_set(request)?;
-                let command = batch::set(key, value, condition, session, time, mtime_ns);
+                let command = batch::set(&self.node, key, value, condition, session, time, mtime_ns);
                 let command = batch::with_origin(&self.caller, &write.key, time, command);
                 self.queue_write(write, command, call_batch);
             }

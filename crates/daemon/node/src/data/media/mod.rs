@@ -19,8 +19,8 @@ use rules::{
 
 pub use self::{
     times::{
-        RECORDING_TIME, VIDEO_TIME, credible_mtime_ms, fresh_arrival_ms, is_plausible, keep_time, mtime_ns,
-        time_of, with_mtime,
+        EDIT_TIME, RECORDING_TIME, VIDEO_TIME, credible_mtime_ms, fresh_arrival_ms, is_plausible, keep_time,
+        mtime_ns, time_of, with_mtime,
     },
     values::{StoredValue, of_operation, of_stored, unread},
 };

@@ -1,6 +1,6 @@
 //! Determines the time of a file. The first of these that exists counts: its *own time*, which comes from its
-//! contents or its name; its *former time*, which it had before a move or copy; its modification time; the
-//! time of its write.
+//! contents or its name; its *former time*, which it had before a move or copy; the time of its last edit, from
+//! EXIF; its modification time; the time of its write.
 //!
 //! The sources besides the name are kept among the headers, so copies and backups have them. No retention
 //! rule and no condition reads them.
@@ -22,6 +22,8 @@ use super::{Read, from_date_folder, is_camera_file, kind_of};
 
 /// The header with the local time of a video's recording: Apple's creation date, or the time in an AVI. It is never served.
 pub const RECORDING_TIME: &str = "recording-time";
+/// The header with EXIF's plain `DateTime`, for a photograph without another EXIF time. It is never served.
+pub const EDIT_TIME: &str = "exif-edit-time";
 /// The header with the time from a video's movie header, in milliseconds since 1970. It is never served.
 pub const VIDEO_TIME: &str = "video-time";
 /// The header with the time that a file had under its former name: milliseconds, followed by `Z` if in UTC.
@@ -158,10 +160,13 @@ fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) 
     by_contents.or(by_name)
 }
 
-/// Returns the time of a file without an own time: its former time, or else that of its modification or
-/// write.
+/// Returns the time of a file without an own time: its former time, or else that of its last edit,
+/// modification or write.
 fn fallback_time(metadata: &Metadata) -> FileTime {
-    former_time(metadata).or_else(|| modification_time(metadata)).unwrap_or_else(|| write_time(metadata))
+    former_time(metadata)
+        .or_else(|| edit_time(metadata))
+        .or_else(|| modification_time(metadata))
+        .unwrap_or_else(|| write_time(metadata))
 }
 
 /// Returns the time in a file's name or folders, unless it is in the future. A time of day wins over a mere
@@ -341,6 +346,11 @@ fn former_own_time(metadata: &Metadata) -> Option<FileTime> {
 pub fn credible_mtime_ms(metadata: &Metadata) -> Option<i64> {
     let ms = mtime_ns(metadata)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
     is_from_set_clock(ms, metadata).then_some(ms)
+}
+
+fn edit_time(metadata: &Metadata) -> Option<FileTime> {
+    let ms = name_ms(NameTime::find(metadata.header(EDIT_TIME)?, 1_000..=9_999)?);
+    is_from_set_clock(ms, metadata).then_some(FileTime::Local(ms))
 }
 
 fn modification_time(metadata: &Metadata) -> Option<FileTime> {

@@ -32,6 +32,14 @@ fn sources_count_in_their_order() {
 }
 
 #[test]
+fn time_of_an_edit_ranks_just_before_the_modification_time() {
+    let edited = metadata(NOW, &[(EDIT_TIME, "2026-12-19T00:00:01"), (MTIME, "1797759400")]);
+    assert_eq!(time("1.jpg", &edited), Local(MIDNIGHT - DAY_MS + 1_000));
+    assert_eq!(time("2026-12-20/1.jpg", &edited), Local(MIDNIGHT));
+    assert_eq!(time("1.jpg", &metadata(NOW, &[(EDIT_TIME, "2000-01-01T00:03:00")])), Utc(NOW));
+}
+
+#[test]
 fn times_of_wrong_clocks_are_ignored() {
     let next_week = (EXIF_TIME, "2026-12-27T00:00:00");
     let unset = [(EXIF_TIME, "2000-01-01T00:03:00"), (MTIME, "0"), (MTIME, "315532800"), (EXIF_TIME, "soon")];
