@@ -193,11 +193,26 @@ fn latest_is_explained_unless_it_is_a_key() {
 }
 
 #[test]
+fn only_a_typo_gets_a_similar_name() {
+    let user = User::new("similar-names");
+    let said = |words: &str| expect(user.run(&words.split(' ').collect::<Vec<_>>()), 2).1;
+    for (words, name) in
+        [("stauts", "'status'"), ("bucket craete a", "'create'"), ("sync a b/ --dry", "'--dry-run'")]
+    {
+        assert!(said(words).contains(name), "{words}: {}", said(words));
+    }
+    for words in ["restart", "camera add door --keep 7d", "upload a b --public"] {
+        assert!(!said(words).contains("tip:"), "{words}: {}", said(words));
+    }
+}
+
+#[test]
 fn commands_of_other_programs_get_one_tip() {
     let user = User::new("command-tips");
     for (words, tip) in [
         ("cluster status", "rusty-kv status"),
         ("-q cluster status --json", "rusty-kv status"),
+        ("export", "rusty-kv backup DIR"),
         ("nodes", "rusty-kv member list"),
         ("--cluster home nodes", "rusty-kv member list"),
         ("join rkv1.secret", "sudo rusty-kv cluster join TOKEN"),

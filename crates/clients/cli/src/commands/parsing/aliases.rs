@@ -48,7 +48,20 @@ const OPTION_TIPS: [(&str, &[&str], &str); 10] = [
 const MEMBERS_TIP: &str = "to list the boards: rusty-kv member list";
 /// Tips for unknown commands. Each has the parent command if any, the unknown words, and what to type
 /// instead. A tip repeats no argument, which may be a token.
-const COMMAND_TIPS: [(Option<&str>, &[&str], &str); 5] = [
+const COMMAND_TIPS: [(Option<&str>, &[&str], &str); 10] = [
+    (None, &["health", "info"], "to see the state of the cluster: rusty-kv status"),
+    (None, &["keys"], "to list keys: rusty-kv list PREFIX; for access keys: rusty-kv key list"),
+    (None, &["mb", "mkdir"], "folders need not be created; for a bucket: rusty-kv bucket create NAME"),
+    (
+        None,
+        &["export", "dump"],
+        "to save everything: rusty-kv backup DIR; to fetch a folder: rusty-kv download PREFIX/ DIR",
+    ),
+    (
+        None,
+        &["import"],
+        "to store a folder: rusty-kv upload DIR --to PREFIX/; to load a backup: rusty-kv restore DIR",
+    ),
     (
         Some("cluster"),
         &["status", "info", "health", "show"],
@@ -104,6 +117,7 @@ pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
 /// Adds the matching tip, if there is one, to an error about a command or an option.
 fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap::Error {
     let matches = grammar.ignore_errors(true).try_get_matches_from(argv).unwrap_or_default();
+    drop_misleading_tips(&mut error, matches.subcommand_name());
 
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) {
         let tip = COMMAND_TIPS
@@ -128,6 +142,44 @@ fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*tip).into()]));
     }
     error
+}
+
+/// Removes those of clap's own tips that lead astray: names that only share some letters with the given word,
+/// and the advice to pass an unknown option as a value.
+fn drop_misleading_tips(error: &mut clap::Error, verb: Option<&str>) {
+    let given = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
+    let given = given.map(ToString::to_string).unwrap_or_default();
+
+    for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg] {
+        let mut names = match error.remove(kind) {
+            Some(ContextValue::String(name)) => vec![name],
+            Some(ContextValue::Strings(names)) => names,
+            _ => continue,
+        };
+        names.retain(|name| is_meant_by(name, &given));
+        if !names.is_empty() {
+            error.insert(kind, ContextValue::Strings(names));
+        }
+    }
+
+    if let Some(ContextValue::StyledStrs(mut tips)) = error.remove(ContextKind::Suggested) {
+        // Only the value of `set` may well look like a long option.
+        let is_option = given.starts_with("--") && verb != Some("set");
+        tips.retain(|tip| !(is_option && tip.to_string().contains(&format!("-- {given}"))));
+        if !tips.is_empty() {
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+        }
+    }
+}
+
+/// Returns whether `given` is a part of `name`, goes on after it, or has at most one typo in four letters.
+fn is_meant_by(name: &str, given: &str) -> bool {
+    let [name, given] = [name, given].map(|word| word.trim_start_matches('-'));
+    let typos_max = (given.len() / 4).max(1);
+    name.split('-').any(|part| part.starts_with(given))
+        || name.starts_with(given)
+        || given.starts_with(name)
+        || strsim::osa_distance(name, given) <= typos_max
 }
 
 #[cfg(test)]
