@@ -111,7 +111,10 @@ async fn removal_revokes_what_may_write_only_in_the_folder() {
     cluster.cli(&["key", "new", "webcam", "--prefix", "cams/garden/now"], 0);
 
     // Only the literal prefix reaches the neighbour, and `doctor` says so.
-    pi.run_ok(&["get", "cams/garden/1"]);
+    assert_eq!(pi.run_ok(&["list"]).trim(), "cams/garden/1");
+    assert_eq!(pi.run_ok(&["list", "cams/garden"]).trim(), "cams/garden/1");
+    assert!(laptop.run_ok(&["du"]).contains("cams/garden2/"));
+    pi.run_ok(&["trash", "list"]);
     assert!(!pi.run(&["get", "cams/garden2/1"]).status.success());
     laptop.run_ok(&["get", "cams/garden2/1"]);
     let report = String::from_utf8(cluster.command(&["doctor"]).stdout).unwrap();

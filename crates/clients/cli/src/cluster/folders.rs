@@ -20,6 +20,13 @@ pub fn as_folder(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
+/// Returns the prefix of this user's login, if a listing is meant for all that it reaches: the user has given no
+/// name, or that of the login's folder without the slash.
+pub fn own_prefix_for(client: &Client, name: &[u8]) -> Option<Vec<u8>> {
+    let own = client.options.login.as_ref()?.prefix();
+    (name.is_empty() || as_folder(name.to_vec()) == own).then_some(own)
+}
+
 /// Fetches the buckets for use in a message; `None` if that fails or takes too long.
 pub async fn buckets_for_hint(client: &Client) -> Option<Vec<Bucket>> {
     timeout(HINT_TIMEOUT, buckets(client)).await.ok()?.ok()

@@ -5,7 +5,7 @@ use std::{fmt::Display, num::NonZeroUsize};
 use crate::{
     cluster::{
         connect::connect,
-        folders::{DepthListing, TreeEntry, folder_named},
+        folders::{DepthListing, TreeEntry, folder_named, own_prefix_for},
     },
     input::{
         args::{Ages, Bytes, bytes},
@@ -56,6 +56,7 @@ pub struct List {
 pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let prefix = args.prefix.as_ref().map(|prefix| prefix.0.clone()).unwrap_or_default();
+    let prefix = own_prefix_for(&client, &prefix).unwrap_or(prefix);
     let after = match &args.after {
         Some(after) => resolve_key(&client, after.0.clone()).await?,
         None => Vec::new(),

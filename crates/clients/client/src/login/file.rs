@@ -164,15 +164,18 @@ impl Login {
         }
     }
 
+    /// Returns the prefix of the keys that this login reaches; empty if it reaches all.
+    pub fn prefix(&self) -> Vec<u8> {
+        match self.credentials.subject() {
+            Ok(Subject { who: Principal::Client { grant, .. }, .. }) => grant.prefix,
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns a key that this user may read, whether or not it exists.
     #[doc(hidden)]
     pub fn readable_key(&self) -> Vec<u8> {
-        match self.credentials.subject() {
-            Ok(Subject { who: Principal::Client { grant, .. }, .. }) if !grant.prefix.is_empty() => {
-                grant.prefix
-            }
-            _ => b"any".into(),
-        }
+        Some(self.prefix()).filter(|prefix| !prefix.is_empty()).unwrap_or_else(|| b"any".into())
     }
 
     /// Describes the login's role and key prefix, for display.

@@ -9,7 +9,7 @@ use super::Units;
 use crate::{
     cluster::{
         connect::connect,
-        folders::{KeyTotals, folder_named, folders_of},
+        folders::{KeyTotals, folder_named, folders_of, own_prefix_for},
     },
     commands::trash,
     input::{
@@ -28,7 +28,7 @@ use crate::{
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv du [OPTIONS] [PREFIX]...", disable_help_flag = true)]
 pub struct Du {
-    /// Folders, or other beginnings of keys [default: all keys]
+    /// Folders, or other beginnings of keys [default: all keys that you may read]
     #[arg(value_parser = bytes(), value_name = "PREFIX")]
     pub prefixes: Vec<Bytes>,
     /// Show folders down to this many levels below the prefix
@@ -52,10 +52,13 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     let mut rows = RowWriter { console, has_units: args.units.human_readable, wrote_heading: false };
     let mut exit = Exit::Done;
     let trashes = trash::trashes(&client).await;
-    for prefix in prefixes {
-        let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
+    for name in prefixes {
+        let prefix = match own_prefix_for(&client, &name) {
+            Some(own) => own,
+            None => folder_named(&client, &name).await?.unwrap_or_else(|| name.clone()),
+        };
         let total = measure(&client, &prefix, depth, &mut rows).await?;
-        if total.keys == 0 && !prefix.is_empty() && console.is_read() {
+        if total.keys == 0 && !name.is_empty() && console.is_read() {
             exit = console.no("absent", &format!("no key begins with \"{}\"", escape(&prefix)));
         } else {
             rows.write(&prefix, total)?;

@@ -46,8 +46,11 @@ pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Resu
 }
 
 async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exit, Error> {
-    let mut entries =
-        TrashListing::searched(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let name = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
+    let mut entries = match crate::cluster::folders::own_prefix_for(client, &name) {
+        Some(own) => TrashListing::with_prefix(client, own).await?,
+        None => TrashListing::searched(client, name).await?,
+    };
     let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
 
     let is_table = console.is_for_humans();
