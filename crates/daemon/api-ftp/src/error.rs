@@ -87,7 +87,12 @@ impl From<Error> for FtpError {
                 return FtpError::new(550, "there is no such bucket; `rusty-kv bucket create` makes one");
             }
             Error::ConditionFalse(_) | Error::SourceChanged => return FtpError::changed(),
-            Error::TooMany => return FtpError::new(451, "the cluster has the maximum number of buckets"),
+            Error::TooMany => {
+                return FtpError::new(
+                    550,
+                    "the cluster has the maximum number of buckets; delete one, or use a folder in one",
+                );
+            }
             Error::BucketNotEmpty => 550,
             Error::BucketFull | Error::TooLarge(_) => 552,
             Error::BucketName(_) => 553,
@@ -112,6 +117,9 @@ mod tests {
     fn only_refusals_that_name_no_board_reach_the_client() {
         let advice = FtpError::from(Error::Node(over_budget()));
         assert!(advice.code == 452 && advice.reply.is_none() && advice.why.contains("rusty-kv upload"));
+
+        let too_many = FtpError::from(Error::TooMany);
+        assert!(too_many.code == 550 && too_many.reply.is_none(), "trying again does not help");
 
         let full_board = FtpError::from(Error::Node(not_executed(Reason::NoRoom, "pi2 is full")));
         assert_eq!((full_board.code, full_board.reply), (452, Some("Insufficient storage space")));

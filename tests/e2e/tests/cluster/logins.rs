@@ -196,7 +196,7 @@ async fn logout_revokes_and_token_revoke_does_not() {
     expect_exit(&second.run(&["list"]), 0);
 
     let token = token_in(&cluster.cli(&["token", "new", "--client"], 0));
-    assert!(expect_exit(&second.run(&["login", &token]), 0).contains("it replaces another login"));
+    assert!(expect_exit(&second.run(&["login", &token]), 0).contains("it replaces the login"));
 
     cluster.nodes.iter_mut().for_each(e2e::Node::kill);
     let said = expect_exit(&second.run(&["--timeout", "1s", "logout"]), 0);

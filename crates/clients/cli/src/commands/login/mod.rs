@@ -69,7 +69,7 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
     ));
     if let Some(id) = replaced.and_then(|replaced| replaced.id()).map(login_id) {
         console.message(&format!(
-            "it replaces another login here; copies of that one work until `rusty-kv login revoke {id}`"
+            "it replaces the login {id} here; unless that is revoked already, `rusty-kv login revoke {id}` ends its copies"
         ));
     }
     if let Some(advice) = logout_advice().await {

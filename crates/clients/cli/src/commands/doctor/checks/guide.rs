@@ -8,7 +8,7 @@ use client::view::{ClusterView, Verdict};
 use crate::{
     commands::doctor::{facts::Facts, finding::GuideStep},
     json_output::FailoverStatus,
-    terminal::text::counted,
+    terminal::text::{counted, first_few},
 };
 
 /// The smallest cluster that can lose a board.
@@ -29,7 +29,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     };
     let uncopied = match &cluster.uncopied_buckets[..] {
         [] => String::new(),
-        buckets => format!(" of {}", buckets.join(" or ")),
+        buckets => format!(" of {}", first_few(buckets, " or ")),
     };
 
     let steps = [
@@ -152,6 +152,9 @@ mod tests {
 
         facts.cluster.uncopied_buckets = vec!["photos/".into(), "kept/".into()];
         assert!(missing_steps(&facts)[5].detail.contains("no mirror of photos/ or kept/"));
+
+        facts.cluster.uncopied_buckets = vec!["a/".into(); 989];
+        assert!(missing_steps(&facts)[5].detail.contains("or a/ and 979 more,"));
     }
 
     #[test]
