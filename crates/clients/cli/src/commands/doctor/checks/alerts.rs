@@ -4,7 +4,10 @@
 use proto::v1::Alert;
 use rules::health::{Condition, Effect};
 
-use super::failover::CHECK as FAILOVER;
+use super::{
+    cluster::{START_NODE, instead_of_login},
+    failover::CHECK as FAILOVER,
+};
 use crate::{
     commands::doctor::{
         facts::Facts,
@@ -20,6 +23,14 @@ const CHECK: &str = "alerts";
 pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let listed = match &facts.cluster.alerts {
         None => return,
+        // The status was read with the stopped node's certificate, which opens nothing else.
+        Some(Err(error)) if instead_of_login(facts, error).is_some() => {
+            return findings.push(Finding::unknown(
+                CHECK,
+                "root reads them through this board's node",
+                START_NODE,
+            ));
+        }
         Some(Err(error)) => return findings.push(Finding::unknown(CHECK, &error.message, &error.next)),
         Some(Ok(listed)) => listed,
     };
@@ -148,6 +159,19 @@ mod tests {
         ] {
             assert_eq!(problems(facts.clone(), &[(name, node)]), [(check, state, Some(name.into()))]);
         }
+    }
+
+    #[test]
+    fn a_board_whose_node_is_down_is_not_told_to_log_in() {
+        let mut facts = board(pi4());
+        let refused =
+            client::Error::new(client::Kind::Rejected, "this needs a login", "rusty-kv login TOKEN");
+        facts.node.as_mut().unwrap().status_reply = Some(Err(refused.clone()));
+        facts.cluster.alerts = Some(Err(refused.because(proto::v1::Reason::Permission)));
+
+        let mut findings = Vec::new();
+        add(&facts, &mut findings);
+        assert!(findings[0].next == START_NODE && !findings[0].detail.contains("login"), "{findings:?}");
     }
 
     #[test]

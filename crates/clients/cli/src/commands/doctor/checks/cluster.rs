@@ -24,6 +24,7 @@ use client::{
 };
 
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const START_NODE: &str = "get this board's node running, and then run `sudo rusty-kv doctor` again";
 const ALLOW_MDNS: &str = "sudo ufw allow 5353/udp";
 
 pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
@@ -77,17 +78,26 @@ fn no_node_answers(facts: &Facts) -> ClusterFinding {
     let finding = if error.kind == Kind::Usage {
         // The user has to say which of several clusters is meant.
         Finding::unknown(check, &error.message, &error.next)
-    } else if error.reason == Reason::Permission
-        && facts.node.as_ref().is_some_and(|node| node.status_reply.is_none())
-    {
-        // On a board, root needs no login, because root may ask the board's own node.
-        Finding::unknown(check, &error.message, "sudo rusty-kv doctor")
+    } else if let Some(next) = instead_of_login(facts, error) {
+        Finding::unknown(check, &error.message, next)
     } else {
         // A finding has one line for the next step.
         let next = error.next.replace("\n  ", "; ");
         Finding::broken(check, &error.message, "Nothing can be read or written from here.", &next)
     };
     finding.because(AlertMapping::Advice(Advice::ConnectionFromHere))
+}
+
+/// Returns the next step for a board that is refused for lack of a login, while its own node is out of reach. Root
+/// needs no login there, because it gets one from that node.
+pub fn instead_of_login(facts: &Facts, error: &client::Error) -> Option<&'static str> {
+    let node = facts.node.as_ref().filter(|_| error.reason == Reason::Permission)?;
+    let is_stopped = node.service.as_ref().is_some_and(|service| service.state != "active");
+    match node.status_reply {
+        Some(Ok(_)) => None,
+        None if !is_stopped => Some("sudo rusty-kv doctor"),
+        _ => Some(START_NODE),
+    }
 }
 
 /// Reports the cluster's verdict. A healthy cluster still needs attention if it has lost data.
