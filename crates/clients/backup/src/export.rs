@@ -99,13 +99,11 @@ impl<'a> Exporter<'a> {
         let mut bytes = 0_u64;
         for file in &self.plan.manifest.files {
             for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
-                let growth = growth_bytes(
-                    self.path,
-                    &record.key,
-                    size_of(&record),
-                    !self.overwrite.covers(&record.key),
+                let hash = Some(content_hash(&record).into());
+                let is_kept = !self.overwrite.covers(&record.key);
+                bytes = bytes.saturating_add(
+                    growth_bytes(self.path, &record.key, size_of(&record), hash, is_kept).await,
                 );
-                bytes = bytes.saturating_add(growth);
             }
         }
         bytes

@@ -3,10 +3,14 @@
 //! A job that writes to that file system sums up its new bytes before its first write, and stops unless they fit above
 //! the point at which eviction begins.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
 
-use client::{Error, Kind};
+use client::{Error, Kind, hash_of};
 use proto::v1::StatusResponse;
+use tokio::task::spawn_blocking;
 
 use crate::{
     names::{LocalTarget, target_of},
@@ -77,12 +81,24 @@ impl SpaceGuard {
     }
 }
 
-/// Returns how much space it takes to give `folder` a file of `size` bytes for `name`, a key without the folder's prefix.
-/// A file of that size counts as unchanged. Any other is replaced only once the new one is complete beside it, unless
-/// the job `keeps_existing` files.
-pub fn growth_bytes(folder: &Path, name: &[u8], size: u64, keeps_existing: bool) -> u64 {
+/// Returns how much space it takes to give `folder` a file of this size and hash for `name`, a key without the folder's
+/// prefix. A file with other contents is replaced only once the new one is complete beside it, unless the job
+/// `keeps_existing` files.
+pub async fn growth_bytes(
+    folder: &Path,
+    name: &[u8],
+    size: u64,
+    hash: Option<[u8; 32]>,
+    keeps_existing: bool,
+) -> u64 {
     let Ok(LocalTarget::File(path)) = target_of(name) else { return 0 };
-    let stays = folder.join(path).metadata().is_ok_and(|old| keeps_existing || old.len() == size);
+    let path = folder.join(path);
+
+    let stays = spawn_blocking(move || {
+        let has_hash = || hash.is_some() && File::open(&path).and_then(hash_of).ok() == hash;
+        path.metadata().is_ok_and(|old| keeps_existing || old.is_file() && old.len() == size && has_hash())
+    });
+    let stays = stays.await.expect("reading a file does not panic");
     if stays { 0 } else { size.div_ceil(BLOCK_BYTES).saturating_mul(BLOCK_BYTES) }
 }
 
@@ -129,15 +145,21 @@ mod tests {
         assert!(guard(10 * MIB).check_endless_job(0).is_err(), "the next picture would not fit");
     }
 
-    #[test]
-    fn only_unchanged_and_kept_files_take_no_space() {
+    #[tokio::test]
+    async fn only_unchanged_and_kept_files_take_no_space() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("old"), [0; 5_000]).unwrap();
-        let growths = |keeps_existing| {
-            [("old", 5_000), ("old", 9_000), ("new", 1)]
-                .map(|(name, size)| growth_bytes(dir.path(), name.as_bytes(), size, keeps_existing))
-        };
-        assert_eq!(growths(false), [0, 3 * BLOCK_BYTES, BLOCK_BYTES]);
-        assert_eq!(growths(true), [0, 0, BLOCK_BYTES]);
+
+        for (name, bytes, blocks, blocks_if_kept) in [
+            ("old", &[0; 5_000][..], 0, 0),
+            ("old", &[1; 5_000], 2, 0),
+            ("old", &[0; 9_000], 3, 0),
+            ("new", &[0], 1, 1),
+        ] {
+            let hash = Some(blake3::hash(bytes).into());
+            let growth = |keeps| growth_bytes(dir.path(), name.as_bytes(), bytes.len() as u64, hash, keeps);
+            assert_eq!(growth(false).await, blocks * BLOCK_BYTES);
+            assert_eq!(growth(true).await, blocks_if_kept * BLOCK_BYTES);
+        }
     }
 }

@@ -287,10 +287,11 @@ async fn new_bytes(
 ) -> Result<u64, Error> {
     let mut bytes = 0_u64;
     while let Some(page) = listing.next_page().await? {
-        let growths = page
-            .iter()
-            .map(|item| growth_bytes(folder, &item.key[key_folder.len()..], item.meta.size, keeps_existing));
-        bytes = growths.fold(bytes, u64::saturating_add);
+        for item in page {
+            let name = &item.key[key_folder.len()..];
+            bytes = bytes
+                .saturating_add(growth_bytes(folder, name, item.meta.size, item.hash, keeps_existing).await);
+        }
     }
     Ok(bytes)
 }

@@ -58,7 +58,8 @@ impl Audit<'_> {
                 let page = self.written_files(range).await?;
                 for file in &page.files {
                     let name = file.key.strip_prefix(&self.settings.prefix[..]).unwrap_or(&file.key);
-                    bytes = bytes.saturating_add(growth_bytes(folder, name, file.size, false));
+                    let hash = file.hash[..].try_into().ok();
+                    bytes = bytes.saturating_add(growth_bytes(folder, name, file.size, hash, false).await);
                 }
                 if let Err(refusal) = guard.check_endless_job(bytes) {
                     return Ok(Some(refusal));
