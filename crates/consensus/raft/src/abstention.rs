@@ -14,8 +14,6 @@
 //! - a member retires only while a quorum of its voters refuses it;
 //! - one peer's refusals, however they come and go, delay an election only once.
 
-use std::collections::BTreeMap;
-
 use crate::{
     Node, NodeId,
     planted::{Bug, is_planted},
@@ -30,15 +28,6 @@ const REFUSAL_S: u64 = 5;
 const LASTING_S: u64 = 3;
 /// How long a refused member abstains.
 pub const REFUSED_DELAY_S: u64 = 15;
-
-/// The refusals of this member as an old copy. Times are in ticks.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Refusals {
-    /// When each member's latest run of refusals began, and when it was last repeated.
-    runs: BTreeMap<NodeId, (u64, u64)>,
-    /// The end of the delay; `None` unless there was a refusal since this member last had a leader and no refusal.
-    delayed_until: Option<u64>,
-}
 
 impl Node {
     /// Makes a member that has just started abstain until each voter has accepted a connection, refused it or disowned

@@ -9,7 +9,6 @@ use std::{
 use crate::{
     Batch, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output,
     Payload, ReadDone, ReadId, Refusal, Report, RoleName, Seq, StateHash, Term, Terms,
-    abstention::Refusals,
     durable::Durable,
     log::Log,
     message::Append,
@@ -133,6 +132,15 @@ pub struct PeerStatus {
     pub stays_behind: bool,
     /// The peer's disk has lost entries that it had acknowledged in this term.
     pub forgot: bool,
+}
+
+/// The refusals of this member as an old copy. Times are in ticks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Refusals {
+    /// When each member's latest run of refusals began, and when it was last repeated.
+    pub runs: BTreeMap<NodeId, (u64, u64)>,
+    /// The end of the delay; `None` unless there was a refusal since this member last had a leader and no refusal.
+    pub delayed_until: Option<u64>,
 }
 
 impl Node {

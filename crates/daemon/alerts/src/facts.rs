@@ -10,7 +10,7 @@ use proto::v1::StatusResponse;
 use raft::{Membership, NodeId};
 use replica::WallTime;
 use rules::health::thresholds::RETENTION_SLACK_DIVISOR;
-use time::Date;
+use time::{Date, UtcDateTime, macros::format_description};
 
 use crate::{failover_facts::FailoverProblemId, report::Alert};
 
@@ -149,6 +149,15 @@ impl ClusterFacts {
 /// Whether a wall time is late enough to come from a clock that has been set.
 pub fn is_plausible(ms: u64) -> bool {
     ms >= rules::board::CLOCK_SET_FROM_MS
+}
+
+/// Formats a wall time for people. Returns `None` if it is out of range, or from a clock that was never set.
+pub fn readable_time(ms: u64) -> Option<String> {
+    if !is_plausible(ms) {
+        return None;
+    }
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok()?;
+    time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).ok()
 }
 
 /// Whether a stored time is so far ahead that a clock was or is wrong, and its age is unknown.

@@ -4,13 +4,10 @@
 use raft::{Change, Intent, LogId, NodeId, REFUSED_DELAY_S};
 
 use super::{
-    scenarios::{ELECTIONS_TICKS, SETTLE_TICKS, check_suspects, must_write, start_all, ticks_of},
+    scenarios::{ELECTIONS_TICKS, RETIRE_S, SETTLE_TICKS, check_suspects, must_write, start_all, ticks_of},
     world::{BoardIndex, Card, Start, World},
 };
 use crate::properties::{Property, Verdict, Violation};
-
-/// Time enough for a node to retire that a quorum refuses.
-pub const RETIRE_S: u64 = 4;
 
 /// A card returns as an image that lacks a write, together with boards that have missed that write. Those may have been
 /// off since the image was made, and then cannot recognize it.

@@ -3,43 +3,18 @@
 use raft::{Config, DISOWNED_S, NodeId};
 use storage::STARTS_MAX;
 
-use super::{
-    copies::{RETIRE_S, restored_image, restored_majority, spare_cards},
-    world::{BoardIndex, Start, World},
-};
-use crate::{
-    Rng,
-    properties::{Property, Verdict},
-};
+use super::world::{BoardIndex, Start, World};
+use crate::properties::{Property, Verdict};
 
 /// Time enough for several elections.
 pub const ELECTIONS_TICKS: u64 = 1_000;
 /// Time enough for all streams to open, and for one election.
 pub const SETTLE_TICKS: u64 = 60;
-
-type Scenario = fn(&mut World) -> Verdict;
-
-/// Runs the scenario of this seed.
-pub fn run(seed: u64) -> Verdict {
-    let mut rng = Rng::new(seed);
-    let scenarios: [(Scenario, &[u64]); _] = [
-        (sound_cards, &[3, 3, 5]),
-        (old_boards, &[3, 3, 5]),
-        (restored_image, &[3, 3, 5]),
-        (restored_majority, &[3, 3, 5]),
-        (spare_cards, &[1, 2, 3, 3, 3, 5]),
-    ];
-    let (scenario, sizes) = scenarios[rng.index(scenarios.len())];
-    let voters = sizes[rng.index(sizes.len())];
-
-    let mut world = World::new(rng, voters);
-    start_all(&mut world)?;
-    must_write(&mut world, ELECTIONS_TICKS, "at first")?;
-    scenario(&mut world)
-}
+/// Time enough for a node to retire that a quorum refuses.
+pub const RETIRE_S: u64 = 4;
 
 /// No node is suspect, whatever happens to its starts.
-fn sound_cards(world: &mut World) -> Verdict {
+pub fn sound_cards(world: &mut World) -> Verdict {
     for _ in 0..20 {
         let id = world.shuffled_boards()[0];
         world.stop(id);
@@ -66,7 +41,7 @@ fn sound_cards(world: &mut World) -> Verdict {
 }
 
 /// One board is recovered. The others elect no leader while it runs, but keep one that they have.
-fn old_boards(world: &mut World) -> Verdict {
+pub fn old_boards(world: &mut World) -> Verdict {
     let ids = world.shuffled_boards();
     let (recovered, old) = (ids[0], &ids[1..]);
     ids.iter().for_each(|id| world.stop(*id));

@@ -20,6 +20,7 @@ use storage::FLOOR_DIVISOR;
 
 use super::{
     full_disks::stalled_voter,
+    member_views::{board_name, views},
     old_copies,
     verdicts::{AlertCheck, AlertSubject, Verdicts},
 };
@@ -74,19 +75,6 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
         }
     }
     boards
-}
-
-/// Returns each responding board's entry for the member `id`, together with that board's status.
-pub(super) fn views(facts: &ClusterFacts, id: NodeId) -> impl Iterator<Item = (&StatusResponse, &Member)> {
-    facts.statuses.values().filter_map(move |status| {
-        Some((status, status.members.iter().find(|member| member.node_id == id.0)?))
-    })
-}
-
-/// Returns the member's name, or its id if no responding board knows the name.
-pub(super) fn board_name(facts: &ClusterFacts, id: NodeId) -> String {
-    let name = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
-    name.cloned().unwrap_or_else(|| id.to_string())
 }
 
 /// Decides whether a member is up or down, and since when it has been down.

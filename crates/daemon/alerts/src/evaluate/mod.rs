@@ -11,6 +11,7 @@ mod clones;
 mod cluster;
 mod data;
 mod full_disks;
+mod member_views;
 mod old_copies;
 mod overview;
 mod refusals;

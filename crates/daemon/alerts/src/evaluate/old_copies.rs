@@ -8,8 +8,8 @@ use proto::{old_copies::odd_boards, v1::Role};
 use raft::NodeId;
 use rules::health::Condition;
 
-use super::boards::{board_name, views};
-use crate::{facts::ClusterFacts, notify::readable_time};
+use super::member_views::{board_name, views};
+use crate::facts::{ClusterFacts, readable_time};
 
 /// Returns the message of `member-suspect` if `id` is an odd board.
 pub fn finding(facts: &ClusterFacts, id: NodeId, name: &str) -> Option<String> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use time::{UtcDateTime, macros::format_description};
 
 use super::{chat, http::PostContent};
-use crate::{Condition, Severity, facts::is_plausible};
+use crate::{Condition, Severity, facts::readable_time};
 
 /// The name of the alert in a test notification.
 const TEST: &str = "test";
@@ -119,15 +119,6 @@ pub fn payload(
         ReceiverFormat::Telegram => chat::telegram(&settings.url, &chat_text),
     };
     Some(PostContent { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
-}
-
-/// Formats a wall time for people. Returns `None` if it is out of range, or from a clock that was never set.
-pub fn readable_time(ms: u64) -> Option<String> {
-    if !is_plausible(ms) {
-        return None;
-    }
-    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok()?;
-    time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).ok()
 }
 
 /// Formats a wall time as RFC 3339, in UTC.

@@ -39,7 +39,6 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub(crate) use self::message::readable_time;
 pub use self::{chat::format_for, http::DeliveryError, response::ErrorResponse};
 use self::{silence::Silence, worker::NotifyRound};
 use crate::Monitor;

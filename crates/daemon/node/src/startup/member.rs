@@ -17,8 +17,8 @@ use crate::{
             features::{from_floor, raise_level_when_supported, warn_below_floor},
             replacement::replace_failed_voters,
         },
+        newest_write::date_newest_write,
         settings::publish_local_settings,
-        starts::date_newest_write,
     },
     data::{
         backup::follow_backups,

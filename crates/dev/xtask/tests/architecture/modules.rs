@@ -22,7 +22,7 @@ const NODE_LAYERS: &[&str] = &[
     "engine::requests peers blobs",
     // The features.
     "data::objects data::media data::locks data::backup space::retention cluster::membership cluster::settings
-     access::auth access::web repair::snapshots",
+     cluster::newest_write access::auth access::web repair::snapshots",
     // Operation.
     "monitoring::status monitoring::metrics monitoring::systemd cluster::admin repair::scrub repair::state_repair
      repair::value_repair peers::service startup",
