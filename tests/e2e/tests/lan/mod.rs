@@ -25,4 +25,5 @@ mod shared_name;
 mod slow_disks;
 mod slow_links;
 mod split;
+mod unencrypted;
 mod weak_wifi;
