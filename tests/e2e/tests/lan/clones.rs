@@ -55,12 +55,13 @@ fn copy_of_a_voter_is_refused_or_else_named() {
         original.start();
         succeed(witness, &["set", "the copy", "lacks this"]).await;
 
+        // The copy lacks the original's last start. Only one voter can say so, which is too few to retire it.
         copy.start();
-        assert_eq!(copy.wait_for_end(LIMIT_S).code(), Some(1), "it lacks the original's last start");
+        copy.logged("a peer refuses this node", LIMIT_S).await;
         succeed(witness, &["set", "the original", "still serves"]).await;
+        copy.kill();
 
         // This stands for a copy of the running board, which lacks no start.
-        std::fs::remove_file(copy.data_dir().join("suspect")).unwrap();
         std::fs::copy(original.data_dir().join("starts"), copy.data_dir().join("starts")).unwrap();
         copy.start();
         for node in [&*witness, &*original, &*copy] {
